@@ -13,9 +13,9 @@ if [ ! -e "$home/complete" ]; then
 	(
 		cd "$home/build"
 		[ -e go.mod ] || go mod init build
-		programs=(vtcombo vttestserver mysqlctl)
-		go get "${programs[@]/#/vitess.io/vitess/go/cmd/}@v$version"
-		GOWORK=off go build -o "$home/bin" "${programs[@]/#/vitess.io/vitess/go/cmd/}"
+		programs=(vitess.io/vitess/go/cmd/{vtcombo,vttestserver,mysqlctl})
+		go get "${programs[@]/%/@v$version}"
+		GOWORK=off go build -o "$home/bin" "${programs[@]}"
 		cp -r "$(go list -m -f '{{.Dir}}' vitess.io/vitess)/config" "$home"
 	)
 	chmod -R u+w,a+rX "$home"
