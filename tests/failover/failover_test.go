@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"net"
@@ -158,18 +159,42 @@ func TestC246_ConnectionsThatDoNotAnswerAreLeft(t *testing.T) {
 	})
 }
 
-// The host of a worker vanishes during a claim. The server does not notice, and keeps the records
-// locked until the session has been idle for too long.
+// The host of a worker vanishes during a claim, and the server does not notice.
 func TestC249_TheLocksOfAVanishedWorkerEnd(t *testing.T) {
+	eachEngine(t, func(t *testing.T, e engine) {
+		t.Parallel()
+		network, err := proxy.New(e.addr)
+		require.NoError(t, err)
+		t.Cleanup(network.Close)
+		app, _ := use(t, e.open(e.dsn))
+		db, _ := use(t, e.through(network.Addr()))
+		rig.Enqueue(t, app, rig.Mail("x"))
+		p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+			Transports: map[string]outbox.Transport{"email": &rig.Mailbox{}},
+			Lease:      5 * time.Second, Timeout: time.Second,
+		})
+		require.NoError(t, err)
+		network.OnClient(func(request []byte) {
+			if bytes.Contains(request, []byte("lease_token = ")) { // after MySQL has locked the record
+				network.Strand()
+			}
+		})
+		require.NotZero(t, p.ProcessOnce(t.Context()).Errors)
+		rig.Await(t, "another worker sends it", func() bool { return rig.Drain(t, app, &rig.Mailbox{}).Sent == 1 })
+	})
+}
+
+func TestTheApplicationKeepsItsWaitTimeout(t *testing.T) {
 	for name, create := range map[string]func(testing.TB) string{
 		"mariadb": rig.MariaDBDSN, "mysql": rig.MySQLDSN,
 	} {
 		t.Run(name, func(t *testing.T) {
 			db, pool := use(t, mysql.Open(create(t)))
 			pool.SetMaxOpenConns(1)
+			require.NoError(t, db.Exec("SET SESSION wait_timeout = 1234").Error)
 			rig.Enqueue(t, db, rig.Mail("x"))
 			require.Equal(t, 1, rig.Drain(t, db, &rig.Mailbox{}).Sent)
-			require.LessOrEqual(t, rig.Scalar[int](t, db, "SELECT @@session.wait_timeout"), 300)
+			require.Equal(t, 1234, rig.Scalar[int](t, db, "SELECT @@session.wait_timeout"))
 		})
 	}
 }
