@@ -44,8 +44,8 @@ func on(verb Verb, q url.Values) Action {
 }
 
 // authorize returns an error for the response if the user may not perform the action.
-func (h *Handler) authorize(r *http.Request, a Action) error {
-	if err := h.options.Authorize(r, a); err != nil {
+func (s *site) authorize(r *http.Request, a Action) error {
+	if err := s.options.Authorize(r, a); err != nil {
 		return refusal{
 			http.StatusForbidden, "You may not " + string(a.Verb) + " this: " + err.Error(),
 		}
@@ -54,17 +54,17 @@ func (h *Handler) authorize(r *http.Request, a Action) error {
 }
 
 // actor returns the name of the user, or "" if it is unknown.
-func (h *Handler) actor(r *http.Request) string {
-	if h.options.Actor == nil {
+func (s *site) actor(r *http.Request) string {
+	if s.options.Actor == nil {
 		return ""
 	}
-	return h.options.Actor(r)
+	return s.options.Actor(r)
 }
 
 // audit logs an action of the user.
-func (h *Handler) audit(r *http.Request, a Action, attributes ...any) {
+func (s *site) audit(r *http.Request, a Action, attributes ...any) {
 	attributes = append([]any{
-		"actor", h.actor(r), "action", a.Verb, "topic", a.Topic, "tenant_id", a.TenantID,
+		"actor", s.actor(r), "action", a.Verb, "topic", a.Topic, "tenant_id", a.TenantID,
 	}, attributes...)
-	h.options.Logger.InfoContext(r.Context(), "outbox: dashboard action", attributes...)
+	s.options.Logger.InfoContext(r.Context(), "outbox: dashboard action", attributes...)
 }

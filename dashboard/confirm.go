@@ -47,9 +47,7 @@ func (h *Handler) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 		if err != nil {
 			return view{}, err
 		}
-		if verb == Purge && !wantsJSON(r) && !q.Has("id") && q.Get("ended_to") == "" {
-			q.Set("ended_to", iso(now.Add(-purgeAge)))
-		}
+		keepYoung(verb, r, q, now)
 		f, err := parseFilter(q)
 		if err != nil {
 			return view{}, err
@@ -153,6 +151,13 @@ func (c confirmation) Rates() []rateOption {
 // age. A script always chooses.
 const purgeAge = 30 * day
 
+// keepYoung adds purgeAge to the query of a purge for which a person has chosen no age.
+func keepYoung(verb Verb, r *http.Request, q url.Values, now time.Time) {
+	if verb == Purge && !wantsJSON(r) && !q.Has("id") && q.Get("ended_to") == "" {
+		q.Set("ended_to", iso(now.Add(-purgeAge)))
+	}
+}
+
 const day = 24 * time.Hour
 
 // countTime is how long a page counts messages, which can be millions.
@@ -189,28 +194,35 @@ func confirmed(verb Verb, form url.Values) (b bulk, count int64, err error) {
 	if b.filter, err = parseFilter(form); err != nil {
 		return b, 0, err
 	}
-	b.until, err = time.Parse(time.RFC3339Nano, form.Get("until"))
-	count, wrong := strconv.ParseInt(form.Get("count"), 10, 64)
-	if err != nil || wrong != nil || count < 1 {
-		return b, 0, refusal{
-			http.StatusBadRequest, "The form is incomplete. Open its page again.",
-		}
+	if b.until, err = time.Parse(time.RFC3339Nano, form.Get("until")); err != nil {
+		return b, 0, errIncomplete
+	}
+	count, b.rate, err = confirmedCount(form)
+	if !form.Has("more") {
+		b.filter.Limit = int(count) // never more than the user has seen
+	}
+	return b, count, err
+}
+
+var errIncomplete = refusal{http.StatusBadRequest, "The form is incomplete. Open its page again."}
+
+// confirmedCount reads how many messages the user has confirmed, and how many are sent per second.
+func confirmedCount(form url.Values) (count int64, rate float64, err error) {
+	if count, err = strconv.ParseInt(form.Get("count"), 10, 64); err != nil || count < 1 {
+		return 0, 0, errIncomplete
 	}
 	more := form.Has("more")
 	if text := form.Get("count"); (count > typeAbove || more) && form.Get("typed") != text {
-		return b, 0, refusal{
+		return 0, 0, refusal{
 			http.StatusBadRequest, "Nothing was changed: type " + text + " to confirm the number.",
 		}
 	}
-	if !more {
-		b.filter.Limit = int(count) // never more than the user has seen
-	}
 	if text := form.Get("rate"); text != "" {
-		if b.rate, err = strconv.ParseFloat(text, 64); err != nil {
-			return b, 0, refusal{
+		if rate, err = strconv.ParseFloat(text, 64); err != nil {
+			return 0, 0, refusal{
 				http.StatusBadRequest, "The rate is a number of messages per second.",
 			}
 		}
 	}
-	return b, count, nil
+	return count, rate, nil
 }

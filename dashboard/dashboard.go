@@ -14,6 +14,10 @@
 // The handler works below any path of an [http.ServeMux]. For another router, remove the prefix
 // with [http.StripPrefix]. All links are relative, so a proxy may change the prefix.
 //
+// # Several databases
+//
+// [NewFleet] shows the outboxes of several databases or shards as one.
+//
 // # Private data
 //
 // Pages do not contain payloads, headers and recipients, unless Options.Reveal allows it.
@@ -67,10 +71,8 @@ type Options struct {
 
 // Handler serves the dashboard. Use [New] to create one.
 type Handler struct {
-	options  Options
+	site
 	db       *gorm.DB
-	mux      *http.ServeMux
-	protect  *http.CrossOriginProtection
 	overview statistics
 
 	tenants    tenantShares
@@ -81,34 +83,20 @@ type Handler struct {
 // New returns a dashboard of the outbox in db. It returns [outbox.ErrInvalid] for invalid options,
 // and [outbox.ErrNotInstalled] if db has no such outbox.
 func New(db *gorm.DB, o Options) (*Handler, error) {
-	switch {
-	case o.Authorize == nil:
-		return nil, invalid("Authorize is not set; use ReadOnly to allow only viewing")
-	case o.Timeout < 0:
-		return nil, invalid("Timeout is %v, must not be negative", o.Timeout)
-	case o.Timeout == 0:
-		o.Timeout = DefaultTimeout
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	h := &Handler{options: o, protect: http.NewCrossOriginProtection()}
-	for _, origin := range o.TrustedOrigins {
-		if err := h.protect.AddTrustedOrigin(origin); err != nil {
-			return nil, invalid("TrustedOrigins: %w", err)
-		}
+	h := &Handler{}
+	if err := h.init(o, h.routes()); err != nil {
+		return nil, err
 	}
 	// An empty filter is refused before any SQL, but after the search for the outbox.
 	if _, err := o.Plugin.Count(db, outbox.Filter{}); errors.Is(err, outbox.ErrNotInstalled) {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
 	h.db = db.Session(&gorm.Session{NewDB: true})
-	h.mux = http.NewServeMux()
-	for path, handler := range h.routes() {
-		h.mux.Handle(path, handler)
-	}
 	return h, nil
 }
+
+// ServeHTTP implements [http.Handler].
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.serve(w, r) }
 
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: dashboard: %w", outbox.ErrInvalid, fmt.Errorf(format, args...))

@@ -20,17 +20,17 @@ func (e refusal) Error() string { return e.text }
 
 // problem returns the status and the text of an error for a page that keeps its form, so that the
 // user can correct it. A script gets the error itself.
-func (h *Handler) problem(r *http.Request, err error) (status int, text string, _ error) {
+func (s *site) problem(r *http.Request, err error) (status int, text string, _ error) {
 	if wantsJSON(r) {
 		return 0, "", err
 	}
-	answer := h.answerTo(r, err)
+	answer := s.answerTo(r, err)
 	return answer.status, answer.text, nil
 }
 
 // answerTo returns what the user sees of an error. Errors of the database are only logged, because
 // their text can contain data.
-func (h *Handler) answerTo(r *http.Request, err error) refusal {
+func (s *site) answerTo(r *http.Request, err error) refusal {
 	var known refusal
 	switch {
 	case errors.As(err, &known):
@@ -44,11 +44,11 @@ func (h *Handler) answerTo(r *http.Request, err error) refusal {
 	case errors.Is(err, context.DeadlineExceeded):
 		return refusal{
 			http.StatusServiceUnavailable,
-			"The database did not answer in " + since(h.options.Timeout) +
+			"The database did not answer in " + since(s.options.Timeout) +
 				". Filter by status or time, too, to read fewer records.",
 		}
 	}
-	h.options.Logger.ErrorContext(r.Context(), "outbox: dashboard query failed", "error", err)
+	s.options.Logger.ErrorContext(r.Context(), "outbox: dashboard query failed", "error", err)
 	return refusal{
 		http.StatusInternalServerError,
 		"The database refused the query. The log of the application has the reason.",

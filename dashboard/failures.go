@@ -23,7 +23,8 @@ type failures struct {
 // failureGroup is a cause with its share of the largest group.
 type failureGroup struct {
 	outbox.FailureGroup
-	Share int64 `json:"-"` // percent
+	Share int64   `json:"-"` // percent
+	In    []place `json:"-"` // only in a Fleet
 }
 
 func (h *Handler) failuresPage(r *http.Request) (view, error) {
@@ -64,7 +65,9 @@ func (f *failures) read(db *gorm.DB, p outbox.Plugin, selected outbox.Filter) er
 func withShares(groups []outbox.FailureGroup) []failureGroup {
 	found := []failureGroup{}
 	for _, g := range groups {
-		found = append(found, failureGroup{g, max(1, 100*g.Count/groups[0].Count)})
+		found = append(found, failureGroup{
+			FailureGroup: g, Share: max(1, 100*g.Count/groups[0].Count),
+		})
 	}
 	return found
 }

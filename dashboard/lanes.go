@@ -54,10 +54,10 @@ func (l lanes) Parts() []outbox.LaneState {
 }
 
 // holdPage returns the page that asks before a lane is paused or resumed.
-func (h *Handler) holdPage(template, title string) func(r *http.Request) (view, error) {
+func (s *site) holdPage(template, title string) func(r *http.Request) (view, error) {
 	return func(r *http.Request) (view, error) {
 		action := on(Pause, r.URL.Query())
-		if err := h.authorize(r, action); err != nil {
+		if err := s.authorize(r, action); err != nil {
 			return view{}, err
 		}
 		return view{

@@ -44,12 +44,35 @@ func (h *Handler) overviewPage(r *http.Request) (view, error) {
 // Sorted returns the topics, first those that need attention.
 func (o overview) Sorted() []topic {
 	sorted := slices.Clone(o.Topics)
-	slices.SortStableFunc(sorted, func(a, b topic) int {
-		return cmp.Or(
-			cmp.Compare(urgency[b.Tone()], urgency[a.Tone()]), cmp.Compare(b.Waited(), a.Waited()),
-		)
-	})
+	slices.SortStableFunc(sorted, worstFirst)
 	return sorted
+}
+
+func worstFirst(a, b topic) int {
+	return cmp.Or(
+		cmp.Compare(urgency[b.Tone()], urgency[a.Tone()]), cmp.Compare(b.Waited(), a.Waited()),
+	)
+}
+
+// topicRow is a topic with the page of its database.
+type topicRow struct {
+	topic
+	Page layout
+}
+
+// Topics returns the topics of an overview, of all its databases, first those that need attention.
+func (l layout) Topics() (rows []topicRow) {
+	pages := []layout{l}
+	if l.Parts != nil {
+		pages = l.Databases()
+	}
+	for _, page := range pages {
+		for _, t := range page.Data.(overview).Topics {
+			rows = append(rows, topicRow{t, page})
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b topicRow) int { return worstFirst(a.topic, b.topic) })
+	return rows
 }
 
 // urgency orders the tones of topics.

@@ -6,6 +6,7 @@ import (
 	"embed"
 	"encoding/json"
 	"html/template"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -13,7 +14,7 @@ import (
 	"sync"
 )
 
-//go:embed templates/*.html
+//go:embed templates
 var templateFiles embed.FS
 
 // view is the content of a page. Data is what the template shows, and it is also the JSON of the
@@ -25,13 +26,21 @@ type view struct {
 	Live     bool   // the page refreshes its regions that have the attribute data-live
 	Status   int    // of the answer; zero: 200
 	Data     any
+	Parts    parts // only in a Fleet: the answer of each database, and the JSON instead of Data
+}
+
+func (v view) json() any {
+	if v.Parts != nil {
+		return v.Parts.json()
+	}
+	return v.Data
 }
 
 // layout is the input of every template.
 type layout struct {
 	view
 	Root    string // relative URL of the overview: "./", "../", …
-	handler *Handler
+	site    *site
 	request *http.Request
 }
 
@@ -81,7 +90,16 @@ func (l layout) Prose(text string) []piece {
 // May reports whether the user may perform an action, so that the page can offer it.
 func (l layout) May(verb Verb, topic, tenant string) bool {
 	action := Action{Verb: verb.right(), Topic: topic, TenantID: tenant}
-	return l.handler.options.Authorize(l.request, action) == nil
+	return l.site.options.Authorize(l.request, action) == nil
+}
+
+// Database returns the name of the page's database in a Fleet, or "".
+func (l layout) Database() string { return l.site.database }
+
+// Fleet returns the layout for links from the page of a database to those of its Fleet.
+func (l layout) Fleet() layout {
+	l.Root += "../../"
+	return l
 }
 
 // Asset returns the relative URL of a file in assets.
@@ -94,20 +112,23 @@ var templates = sync.OnceValue(parseTemplates)
 func parseTemplates() map[string]*template.Template {
 	base := template.Must(template.New("layout").Funcs(functions).
 		ParseFS(templateFiles, "templates/layout.html", "templates/parts.html"))
-	files, _ := templateFiles.ReadDir("templates") // embedded
 	pages := map[string]*template.Template{}
-	for _, file := range files {
-		page := template.Must(template.Must(base.Clone()).
-			ParseFS(templateFiles, "templates/"+file.Name()))
-		pages[strings.TrimSuffix(file.Name(), ".html")] = page
+	for _, pattern := range []string{"templates/*.html", "templates/fleet/*.html"} {
+		files, _ := fs.Glob(templateFiles, pattern) // embedded
+		for _, file := range files {
+			name := strings.TrimSuffix(strings.TrimPrefix(file, "templates/"), ".html")
+			// A page of a Fleet can use the parts of the page with its name.
+			from := cmp.Or(pages[strings.TrimPrefix(name, "fleet/")], base)
+			pages[name] = template.Must(template.Must(from.Clone()).ParseFS(templateFiles, file))
+		}
 	}
 	return pages
 }
 
 // general returns the handler of a page about all topics and tenants, whatever its query says.
-func (h *Handler) general(show func(r *http.Request) (view, error)) http.HandlerFunc {
-	return h.render(func(r *http.Request) (view, error) {
-		if err := h.authorize(r, Action{Verb: View}); err != nil {
+func (s *site) general(show func(r *http.Request) (view, error)) http.HandlerFunc {
+	return s.render(func(r *http.Request) (view, error) {
+		if err := s.authorize(r, Action{Verb: View}); err != nil {
 			return view{}, err
 		}
 		return show(r)
@@ -115,9 +136,9 @@ func (h *Handler) general(show func(r *http.Request) (view, error)) http.Handler
 }
 
 // page returns the handler of a page that shows what the query selects. show reads its content.
-func (h *Handler) page(show func(r *http.Request) (view, error)) http.HandlerFunc {
-	return h.render(func(r *http.Request) (view, error) {
-		if err := h.authorize(r, on(View, r.URL.Query())); err != nil {
+func (s *site) page(show func(r *http.Request) (view, error)) http.HandlerFunc {
+	return s.render(func(r *http.Request) (view, error) {
+		if err := s.authorize(r, on(View, r.URL.Query())); err != nil {
 			return view{}, err
 		}
 		return show(r)
@@ -125,62 +146,66 @@ func (h *Handler) page(show func(r *http.Request) (view, error)) http.HandlerFun
 }
 
 // render returns a handler that answers with a view. show calls authorize itself.
-func (h *Handler) render(show func(r *http.Request) (view, error)) http.HandlerFunc {
+func (s *site) render(show func(r *http.Request) (view, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		v, err := show(r)
 		if err != nil {
-			h.fail(w, r, err)
+			s.fail(w, r, err)
 			return
 		}
-		h.show(w, r, cmp.Or(v.Status, http.StatusOK), v)
+		s.show(w, r, cmp.Or(v.Status, http.StatusOK), v)
 	}
 }
 
 // change returns the handler of a form that changes something. do makes the change, and returns the
 // page that the browser sees next, relative to the overview, and the answer as JSON.
-func (h *Handler) change(
+func (s *site) change(
 	verb Verb, do func(r *http.Request) (next string, data any, err error),
 ) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := r.ParseForm(); err != nil {
-			h.fail(w, r, refusal{http.StatusBadRequest, "The form is malformed or too long."})
-			return
-		}
-		if err := h.authorize(r, on(verb, r.PostForm)); err != nil {
-			h.fail(w, r, err)
+		if err := s.readForm(r, verb); err != nil {
+			s.fail(w, r, err)
 			return
 		}
 		next, data, err := do(r)
 		if err != nil {
-			h.fail(w, r, err)
+			s.fail(w, r, err)
 			return
 		}
 		goTo(w, r, next, data)
 	}
 }
 
+// readForm parses the form of a request. It returns an error if the user may not send it.
+func (s *site) readForm(r *http.Request, verb Verb) error {
+	if err := r.ParseForm(); err != nil {
+		return refusal{http.StatusBadRequest, "The form is malformed or too long."}
+	}
+	return s.authorize(r, on(verb, r.PostForm))
+}
+
 // fail answers with an error.
-func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
-	answer := h.answerTo(r, err)
-	h.show(w, r, answer.status, view{
+func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {
+	answer := s.answerTo(r, err)
+	s.show(w, r, answer.status, view{
 		Template: "error", Title: http.StatusText(answer.status),
 		Data: map[string]string{"error": answer.text},
 	})
 }
 
 // show writes a page as HTML or as JSON.
-func (h *Handler) show(w http.ResponseWriter, r *http.Request, status int, v view) {
+func (s *site) show(w http.ResponseWriter, r *http.Request, status int, v view) {
 	var body bytes.Buffer
 	var err error
 	kind := "text/html; charset=utf-8"
 	if wantsJSON(r) {
 		kind = "application/json"
-		err = json.NewEncoder(&body).Encode(v.Data)
+		err = json.NewEncoder(&body).Encode(v.json())
 	} else {
-		err = templates()[v.Template].ExecuteTemplate(&body, "layout.html", h.layout(r, v))
+		err = templates()[v.Template].ExecuteTemplate(&body, "layout.html", s.layout(r, v))
 	}
 	if err != nil {
-		h.options.Logger.ErrorContext(r.Context(), "outbox: dashboard page failed", "error", err)
+		s.options.Logger.ErrorContext(r.Context(), "outbox: dashboard page failed", "error", err)
 		http.Error(w, "The page cannot be shown.", http.StatusInternalServerError)
 		return
 	}
@@ -189,11 +214,11 @@ func (h *Handler) show(w http.ResponseWriter, r *http.Request, status int, v vie
 	_, _ = w.Write(body.Bytes()) // the client may be gone
 }
 
-func (h *Handler) layout(r *http.Request, v view) layout {
+func (s *site) layout(r *http.Request, v view) layout {
 	if v.Section == "" {
 		v.Section, _, _ = strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	}
-	return layout{view: v, Root: root(r), handler: h, request: r}
+	return layout{view: v, Root: root(r), site: s, request: r}
 }
 
 // root returns the relative URL of the overview, seen from the page of the request.

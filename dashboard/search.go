@@ -19,7 +19,7 @@ type searched struct {
 }
 
 // searchForm is the page of a search that has not begun.
-func (h *Handler) searchForm(r *http.Request) (view, error) {
+func (s *site) searchForm(r *http.Request) (view, error) {
 	return searchView(searched{messages: messages{Query: scope(r.URL.Query())}}), nil
 }
 
@@ -41,16 +41,12 @@ func scope(q url.Values) url.Values {
 // searchPage searches by the id, a key or the recipient of a message. It is a POST, because a
 // recipient must not become part of an address, which browsers and proxies keep.
 func (h *Handler) searchPage(r *http.Request) (view, error) {
-	if err := r.ParseForm(); err != nil {
-		return view{}, refusal{http.StatusBadRequest, "The form is malformed or too long."}
-	}
-	action := on(View, r.PostForm)
-	if err := h.authorize(r, action); err != nil {
+	if err := h.readForm(r, View); err != nil {
 		return view{}, err
 	}
 	data := searched{Text: strings.TrimSpace(r.PostForm.Get("text")), Done: true}
 	page := searchView(data)
-	found, err := h.findText(r, data.Text, action)
+	found, err := h.findText(r, data.Text, on(View, r.PostForm))
 	if err != nil {
 		if page.Status, found.Problem, err = h.problem(r, err); err != nil {
 			return view{}, err
@@ -96,8 +92,8 @@ func named(r outbox.Record, text string) bool {
 }
 
 // mayReveal reports whether the user may see the private data of a record.
-func (h *Handler) mayReveal(r *http.Request, record outbox.Record) bool {
-	return h.options.Reveal != nil && h.options.Reveal(r, record)
+func (s *site) mayReveal(r *http.Request, record outbox.Record) bool {
+	return s.options.Reveal != nil && s.options.Reveal(r, record)
 }
 
 // SearchesRecipients reports whether the search field of the page also finds recipients.
@@ -106,7 +102,7 @@ func (l layout) SearchesRecipients() bool {
 	if l.request.Method == http.MethodPost {
 		q = scope(l.request.PostForm)
 	}
-	return l.handler.mayReveal(
+	return l.site.mayReveal(
 		l.request, outbox.Record{Topic: q.Get("topic"), TenantID: q.Get("tenant")},
 	)
 }

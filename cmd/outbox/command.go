@@ -17,6 +17,7 @@ type command struct {
 	body    string // the description in the manual
 	example string
 	single  bool // it works on one database at most
+	joint   bool // it runs once for all databases
 
 	// setup defines the flags of the command. It returns the function to call after parsing.
 	setup func(c *call) func(ctx context.Context) error

@@ -157,21 +157,37 @@ func (s source) open(create bool) (gorm.Dialector, error) {
 
 // database connects, calls do and disconnects.
 func (c *call) database(ctx context.Context, do func(db *gorm.DB) error) error {
-	db, err := c.connect(ctx)
+	db, err := c.reach(ctx)
 	if err != nil {
 		return c.hint(err)
 	}
+	defer disconnect(db)
+	return c.hint(do(db))
+}
+
+// reach returns a handle whose server has answered.
+func (c *call) reach(ctx context.Context) (*gorm.DB, error) {
+	db, err := c.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
 	pool, err := db.DB()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer func() { _ = pool.Close() }() // all transactions have ended
 	ping, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if err := pool.PingContext(ping); err != nil {
-		return c.hint(fmt.Errorf("connect: %w", err))
+		disconnect(db)
+		return nil, fmt.Errorf("connect: %w", err)
 	}
-	return c.hint(do(db))
+	return db, nil
+}
+
+func disconnect(db *gorm.DB) {
+	if pool, err := db.DB(); err == nil {
+		_ = pool.Close() // all transactions have ended
+	}
 }
 
 // connect returns a handle with ctx and the plugin, which asks MySQL for its settings. A port that

@@ -20,20 +20,20 @@ func (c *call) onEach(ctx context.Context, act func(context.Context) error) erro
 	if len(c.dsns) == 1 {
 		c.dsn = c.dsns[0]
 	}
-	if len(c.dsns) < 2 {
+	if len(c.dsns) < 2 || c.joint {
 		return act(ctx)
 	}
 	if c.single {
 		return usageError("this command takes only one --dsn")
 	}
+	names, err := c.names()
+	if err != nil {
+		return err
+	}
 	var all parts
-	for _, dsn := range c.dsns {
-		c.dsn = dsn
-		source, err := c.source()
-		if err != nil {
-			return err
-		}
-		all = append(all, c.on(ctx, source.name(), act))
+	for i, name := range names {
+		c.dsn = c.dsns[i]
+		all = append(all, c.on(ctx, name, act))
 	}
 	if c.json {
 		if err := c.print(all, nil); err != nil {
@@ -41,6 +41,24 @@ func (c *call) onEach(ctx context.Context, act func(context.Context) error) erro
 		}
 	}
 	return all.err()
+}
+
+// names returns a different name for each database of --dsn. Two can differ only in their options,
+// such as the schema. A malformed DSN is found before any database is changed.
+func (c *call) names() (names []string, err error) {
+	for i, dsn := range c.dsns {
+		c.dsn = dsn
+		source, err := c.source()
+		if err != nil {
+			return nil, err
+		}
+		name := source.name()
+		if slices.Contains(names, name) {
+			name = fmt.Sprintf("%s (%d)", name, i+1)
+		}
+		names = append(names, name)
+	}
+	return names, nil
 }
 
 // part is what a command has printed for one database.

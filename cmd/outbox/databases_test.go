@@ -49,9 +49,7 @@ func TestSeveralDatabases(t *testing.T) {
 	r := run(exitNothing, "explain", "2", "3", "4")
 	require.Equal(t, "outbox explain: there is no record 3; there is no record 4\n", r.stderr)
 	require.NoError(t, parts{{err: nothingError("no 1")}, {err: nothingError("no 2")}}.err())
-	for _, command := range []string{"serve", "sql"} {
-		require.Contains(t, run(exitUsage, command).stderr, "only one --dsn")
-	}
+	require.Contains(t, run(exitUsage, "sql").stderr, "only one --dsn")
 	run(exitOK, "pause", "--topic", "email")
 	out = run(exitOK, "lanes", "--json").stdout
 	require.Regexp(t, `(?s)"reason": "paused".*"reason": "paused"`, out)
@@ -60,4 +58,5 @@ func TestSeveralDatabases(t *testing.T) {
 	r = run(exitFailed, "stats")
 	require.Contains(t, r.stdout, "email", "the others are shown")
 	require.Contains(t, r.stderr, "missing.db: ")
+	require.Contains(t, run(exitFailed, "serve").stderr, "missing.db: ")
 }

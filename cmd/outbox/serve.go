@@ -31,9 +31,10 @@ var serveCommand = command{
 It shows what the other commands print, and can redrive, cancel, purge and pause. It prints a URL
 that works once. The browser that opens it has access until the command ends, with Ctrl+C. To use
 it on another machine, forward the port: "ssh -L 8025:127.0.0.1:8025 HOST". Without --reveal, no
-page shows payloads, headers and recipients. Each change is logged to stderr. JSON is {url}.`,
+page shows payloads, headers and recipients. Each change is logged to stderr. JSON is {url}.
+With several --dsn, one dashboard shows all of these databases.`,
 	example: "outbox serve --read-only",
-	single:  true,
+	joint:   true,
 	setup: func(c *call) func(ctx context.Context) error {
 		listen := "127.0.0.1:8025"
 		var readOnly, reveal bool
@@ -70,40 +71,85 @@ func (c *call) dashboardOptions(readOnly, reveal bool) dashboard.Options {
 	return o
 }
 
+// site is the dashboard of one database or of several.
+type site interface {
+	http.Handler
+	Run(ctx context.Context) error
+}
+
 // serve serves the dashboard until ctx ends.
 func (c *call) serve(ctx context.Context, listen string, o dashboard.Options) error {
-	return c.database(ctx, func(db *gorm.DB) error {
-		if _, err := c.plugin.Lanes(db); err != nil { // a missing table is reported at once
-			return err
+	dbs := map[string]*gorm.DB{}
+	defer func() {
+		for _, db := range dbs {
+			disconnect(db)
 		}
-		pages, err := dashboard.New(db, o)
-		if err != nil {
-			return err
+	}()
+	pages, err := c.openSite(ctx, dbs, o)
+	if err != nil {
+		return err
+	}
+	return c.publish(ctx, listen, pages)
+}
+
+// openSite adds the databases to dbs, and returns their dashboard.
+func (c *call) openSite(
+	ctx context.Context, dbs map[string]*gorm.DB, o dashboard.Options,
+) (site, error) {
+	if len(c.dsns) < 2 {
+		if err := c.openAs(ctx, "", dbs); err != nil {
+			return nil, err
 		}
-		listener, err := net.Listen("tcp", listen)
-		if err != nil {
-			return err
+		return dashboard.New(dbs[""], o)
+	}
+	names, err := c.names()
+	if err != nil {
+		return nil, err
+	}
+	for i, name := range names {
+		c.dsn = c.dsns[i]
+		if err := c.openAs(ctx, name, dbs); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		defer func() { _ = listener.Close() }() // the server has closed it, unless print fails
-		host, _, _ := net.SplitHostPort(listen)
-		addr := listener.Addr().(*net.TCPAddr)
-		auth := newAuthenticator(host, addr.Port, pages)
-		err = c.print(map[string]string{"url": auth.url()}, func(w io.Writer) {
-			_, _ = fmt.Fprintf(w, "open %s\n", auth.url())
-		})
-		if err != nil {
-			return err
-		}
-		if !addr.IP.IsLoopback() {
-			c.note("the connection is not encrypted, and other machines can read it")
-		}
-		background, stop := context.WithCancel(ctx)
-		sampled := make(chan error, 1)
-		go func() { sampled <- pages.Run(background) }()
-		err = answer(ctx, listener, auth)
-		stop()
-		return errors.Join(err, <-sampled)
+	}
+	return dashboard.NewFleet(dbs, o)
+}
+
+// openAs adds the current database to dbs. It reports a missing table at once.
+func (c *call) openAs(ctx context.Context, name string, dbs map[string]*gorm.DB) error {
+	db, err := c.reach(ctx)
+	if err == nil {
+		dbs[name] = db
+		_, err = c.plugin.Lanes(db)
+	}
+	return c.hint(err)
+}
+
+// publish prints the URL of the pages, and serves them until ctx ends.
+func (c *call) publish(ctx context.Context, listen string, pages site) error {
+	listener, err := net.Listen("tcp", listen)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = listener.Close() }() // the server has closed it, unless print fails
+	host, _, _ := net.SplitHostPort(listen)
+	addr := listener.Addr().(*net.TCPAddr)
+	auth := newAuthenticator(host, addr.Port, pages)
+	err = c.print(map[string]string{"url": auth.url()}, func(w io.Writer) {
+		_, _ = fmt.Fprintf(w, "open %s\n", auth.url())
 	})
+	if err != nil {
+		return err
+	}
+	if !addr.IP.IsLoopback() {
+		c.note("the connection is not encrypted, and other machines can read it")
+	}
+	background, stop := context.WithCancel(ctx)
+	sampled := make(chan error, 1)
+	go func() { sampled <- pages.Run(background) }()
+	err = answer(ctx, listener, auth)
+	stop()
+	return errors.Join(err, <-sampled)
 }
 
 // answer answers requests until ctx ends, and then waits for those that have begun.

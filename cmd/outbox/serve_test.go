@@ -83,6 +83,26 @@ func TestServe(t *testing.T) {
 	})
 }
 
+func TestServeSeveralDatabases(t *testing.T) {
+	each(t, func(r *rig) {
+		r.enqueue(mails(1)...)
+		other := "sqlite:" + r.TempDir() + "/other.db"
+		require.Equal(r, exitOK, invoke(r.Context(), other, r.args([]string{"migrate"})...).code)
+		s := r.serve("--dsn", r.dsn, "--dsn", other)
+		jar, err := cookiejar.New(nil)
+		require.NoError(r, err)
+		browser := &http.Client{Jar: jar}
+		s.get(browser, s.url)
+		home, _, _ := strings.Cut(s.url, "?")
+		status, body := s.get(browser, home)
+		require.Equal(r, http.StatusOK, status)
+		require.Contains(r, body, "email")
+		require.Contains(r, body, "other.db")
+		require.NoError(r, s.process.Process.Signal(syscall.SIGINT))
+		require.NoError(r, s.process.Wait())
+	})
+}
+
 // TestServeFails checks errors that the command must report before anybody opens the URL.
 func TestServeFails(t *testing.T) {
 	each(t, func(r *rig) {

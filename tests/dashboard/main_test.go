@@ -40,11 +40,16 @@ func serve(t testing.TB, db *gorm.DB, o dashboard.Options) string {
 	}
 	pages, err := dashboard.New(db, o)
 	require.NoError(t, err)
+	return publish(t, pages, pages.Run)
+}
+
+// publish serves a dashboard below the path /admin/outbox/, and returns its URL.
+func publish(t testing.TB, pages http.Handler, run func(context.Context) error) string {
 	mux := http.NewServeMux()
 	mux.Handle("/admin/outbox/", pages)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- pages.Run(ctx) }()
+	go func() { ended <- run(ctx) }()
 	server := httptest.NewServer(mux)
 	t.Cleanup(func() {
 		server.Close()

@@ -130,3 +130,27 @@ func TestDatabases(t *testing.T) {
 		require.Contains(t, page.Text("main"), "template/missing_variable")
 	})
 }
+
+func TestAFleetInTheBrowser(t *testing.T) {
+	t.Parallel()
+	dbs := map[string]*gorm.DB{"shop:-80": rig.New(t).DB, "db.example.test:3306/shop:80-": rig.New(t).DB}
+	for _, db := range dbs {
+		openShop(t, db, 1)
+	}
+	fleet, err := dashboard.NewFleet(dbs, dashboard.Options{
+		Authorize: func(*http.Request, dashboard.Action) error { return nil },
+	})
+	require.NoError(t, err)
+	home := publish(t, fleet, fleet.Run)
+	page := chromium.Open(t)
+	for _, name := range []string{"overview", "messages", "failures", "lanes", "operations", "redrive"} {
+		page.Visit(home + pages[name])
+		page.CheckAccessibility()
+		page.Screenshot("fleet-" + name)
+		page.Resize(320, 640)
+		page.CheckWidth()
+		page.Resize(1280, 800)
+	}
+	page.Click("Redrive")
+	require.Equal(t, 2, strings.Count(page.Text("main"), "Operation 1: redrive"))
+}

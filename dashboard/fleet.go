@@ -1,0 +1,103 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	"gorm.io/gorm"
+)
+
+// Fleet serves one dashboard for several databases, such as the shards of a keyspace. Its pages
+// cover all of them and say where each record is. Pauses and bulk actions apply to all. Links lead
+// to the dashboard of a single database, below databases/. Use [NewFleet] to create one.
+//
+// A database that fails is named on each page, and the others are shown and changed. A page waits
+// for it up to Options.Timeout.
+type Fleet struct {
+	site
+	databases []*Handler // by name
+}
+
+// NewFleet returns a dashboard of the outboxes in dbs, whose keys are the names that pages and logs
+// show. The options apply to each. It returns the errors of [New], and [outbox.ErrInvalid] if dbs
+// is empty or a name is.
+func NewFleet(dbs map[string]*gorm.DB, o Options) (*Fleet, error) {
+	f := &Fleet{}
+	if err := f.init(o, f.routes()); err != nil {
+		return nil, err
+	}
+	if len(dbs) == 0 {
+		return nil, invalid("there are no databases")
+	}
+	for _, name := range slices.Sorted(maps.Keys(dbs)) {
+		if err := f.add(name, dbs[name]); err != nil {
+			return nil, fmt.Errorf("database %q: %w", name, err)
+		}
+	}
+	return f, nil
+}
+
+func (f *Fleet) add(name string, db *gorm.DB) error {
+	if strings.Trim(name, ". ") == "" {
+		return invalid("a database needs a name, such as EU")
+	}
+	o := f.options
+	o.Logger = o.Logger.With("database", name)
+	h, err := New(db, o)
+	if err != nil {
+		return err
+	}
+	h.database = name
+	f.databases = append(f.databases, h)
+	f.mux.Handle("/"+databasePath(name)+"/", h)
+	f.mux.HandleFunc("/"+databasePath(name), addSlash)
+	return nil
+}
+
+// databasePath returns the path of the dashboard of one database. It has no percent signs, because
+// proxies decode them, and a name may have a slash.
+func databasePath(name string) string {
+	return "databases/" + strings.NewReplacer("~", "~7E", "%", "~").Replace(url.QueryEscape(name))
+}
+
+// routes is [Handler.routes] for the pages about all databases.
+func (f *Fleet) routes() map[string]methods {
+	routes := map[string]methods{
+		"/{$}":        {get: f.general(f.join((*Handler).overviewPage, sideBySide))},
+		"/messages":   {get: f.page(f.join((*Handler).messagesPage, sideBySide))},
+		"/search":     {get: f.page(f.searchForm), post: f.render(f.searchPage)},
+		"/failures":   {get: f.page(f.join((*Handler).failuresPage, joinFailures))},
+		"/lanes":      {get: f.general(f.join((*Handler).lanesPage, joinLanes))},
+		"/operations": {get: f.general(f.join((*Handler).operationsPage, sideBySide))},
+		"/pause": {
+			get: f.render(f.holdPage("pause", "Pause")), post: f.changeLane((*Handler).pause),
+		},
+		"/resume": {
+			get: f.render(f.holdPage("resume", "Resume")), post: f.changeLane((*Handler).resume),
+		},
+		"/assets/{name}": {get: serveAsset},
+	}
+	for _, verb := range []Verb{Redrive, sendAgain, Cancel, redact, Purge} {
+		routes["/"+string(verb)] = methods{get: f.render(f.confirmPage(verb)), post: f.begin(verb)}
+	}
+	return routes
+}
+
+// ServeHTTP implements [http.Handler].
+func (f *Fleet) ServeHTTP(w http.ResponseWriter, r *http.Request) { f.serve(w, r) }
+
+// Run is [Handler.Run] for all databases.
+func (f *Fleet) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	for _, h := range f.databases {
+		running.Go(func() { _ = h.Run(ctx) }) // always nil
+	}
+	running.Wait()
+	return nil
+}

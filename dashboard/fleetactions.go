@@ -1,0 +1,138 @@
+package dashboard
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// changeLane returns the handler of a form that changes a lane in all databases.
+func (f *Fleet) changeLane(do func(*Handler, *http.Request) (string, any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := f.readForm(r, Pause); err != nil {
+			f.fail(w, r, err)
+			return
+		}
+		all := askAll(f.databases, r, func(h *Handler, r *http.Request) (view, error) {
+			_, data, err := do(h, r)
+			return view{Data: data}, err
+		})
+		f.report(w, r, "lanes", all)
+	}
+}
+
+// report goes on to the next page only if a change has succeeded in all databases.
+func (f *Fleet) report(w http.ResponseWriter, r *http.Request, next string, all parts) {
+	switch err := all.err(); {
+	case err != nil:
+		f.fail(w, r, err)
+	case len(all.answered()) < len(all):
+		f.show(w, r, http.StatusServiceUnavailable, view{
+			Template: "fleet/incomplete", Title: "The change is incomplete", Parts: all,
+		})
+	default:
+		goTo(w, r, next, all.json())
+	}
+}
+
+var errIDs = refusal{
+	http.StatusBadRequest,
+	"Two databases can have the same id. Select messages in the list of their database.",
+}
+
+// confirmPage counts the messages that an action would affect in each database.
+func (f *Fleet) confirmPage(verb Verb) func(r *http.Request) (view, error) {
+	return func(r *http.Request) (view, error) {
+		q := filterQuery(r.URL.Query())
+		if err := f.authorize(r, on(verb, q)); err != nil {
+			return view{}, err
+		}
+		if q.Has("id") {
+			return view{}, errIDs
+		}
+		keepYoung(verb, r, q, time.Now())
+		return f.join(func(h *Handler, r *http.Request) (view, error) {
+			r.URL.RawQuery = q.Encode()
+			return h.confirmPage(verb)(r)
+		}, joinConfirmations)(r)
+	}
+}
+
+func joinConfirmations(page *view, answered parts) {
+	all := page.Data.(confirmation)
+	all.Causes = nil // of one database
+	for _, p := range answered[1:] {
+		all.Count += p.Result.(confirmation).Count
+		all.More = all.More || p.Result.(confirmation).More
+	}
+	page.Title, page.Data = all.What(), all
+}
+
+// begin returns the handler of the form of a confirmation page. Each database in which messages
+// were counted gets an operation of its own.
+func (f *Fleet) begin(verb Verb) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		forms, err := f.divideForm(r, verb)
+		if err != nil {
+			f.fail(w, r, err)
+			return
+		}
+		counted := slices.DeleteFunc(slices.Clone(f.databases), func(h *Handler) bool {
+			return forms[h] == nil
+		})
+		all := askAll(counted, r, func(h *Handler, r *http.Request) (view, error) {
+			r.PostForm = forms[h]
+			_, data, err := h.begin(verb)(r)
+			return view{Data: data}, err
+		})
+		f.report(w, r, "operations", all)
+	}
+}
+
+// divideForm returns a form for each database. Together they have the count and the rate that the
+// user has confirmed.
+func (f *Fleet) divideForm(r *http.Request, verb Verb) (map[*Handler]url.Values, error) {
+	if err := f.readForm(r, verb); err != nil {
+		return nil, err
+	}
+	if filterQuery(r.PostForm).Has("id") {
+		return nil, errIDs
+	}
+	total, rate, err := confirmedCount(r.PostForm)
+	if err != nil {
+		return nil, err
+	}
+	forms := map[*Handler]url.Values{}
+	left := total
+	for _, h := range f.databases {
+		count, _ := strconv.ParseInt(r.PostForm.Get("count:"+h.database), 10, 64) // see left
+		if count > 0 {
+			forms[h] = formOf(r.PostForm, h.database, rate*float64(count)/float64(total))
+			left = max(left-count, -1)
+		}
+	}
+	if left != 0 {
+		return nil, errIncomplete
+	}
+	return forms, nil
+}
+
+// minRate is the lowest rate per second that Redrive accepts.
+const minRate = 0.001
+
+// formOf returns the part of a confirmed form that is for one database.
+func formOf(all url.Values, database string, rate float64) url.Values {
+	form := maps.Clone(all)
+	form["count"], form["until"] = all["count:"+database], all["until:"+database]
+	form["typed"] = form["count"] // the user has typed the sum
+	if !all.Has("more:" + database) {
+		form.Del("more")
+	}
+	if rate > 0 {
+		form.Set("rate", strconv.FormatFloat(max(rate, minRate), 'g', -1, 64))
+	}
+	return form
+}

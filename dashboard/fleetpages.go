@@ -1,0 +1,118 @@
+package dashboard
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/gorm-outbox/outbox"
+)
+
+// join returns a page about all databases. combine makes it of the page of the first that answers.
+func (f *Fleet) join(
+	q question, combine func(page *view, answered parts),
+) func(r *http.Request) (view, error) {
+	return func(r *http.Request) (view, error) {
+		all := askAll(f.databases, r, q)
+		if err := all.err(); err != nil {
+			return view{}, err
+		}
+		answered := all.answered()
+		page := answered[0].view
+		page.Parts = all
+		combine(&page, answered)
+		return page, nil
+	}
+}
+
+// sideBySide leaves it to a template to show the answer of each database.
+func sideBySide(page *view, _ parts) { page.Template = "fleet/" + page.Template }
+
+func (f *Fleet) searchPage(r *http.Request) (view, error) {
+	if err := f.readForm(r, View); err != nil {
+		return view{}, err
+	}
+	return f.join((*Handler).searchPage, sideBySide)(r)
+}
+
+// place says how many messages of a cause are in one database.
+type place struct {
+	Part  part
+	Count int64
+}
+
+// joinFailures shows each cause once, because a provider fails for all databases.
+func joinFailures(page *view, answered parts) {
+	all := failures{Query: page.Data.(failures).Query}
+	for _, p := range answered {
+		all.Groups = addGroups(all.Groups, p, p.Result.(failures).Groups)
+		all.Failing = addGroups(all.Failing, p, p.Result.(failures).Failing)
+	}
+	page.Data = all
+}
+
+// addGroups adds the groups of a database to those of others. The largest comes first.
+func addGroups(all []failureGroup, of part, groups []failureGroup) []failureGroup {
+	for _, g := range groups {
+		g.In = []place{{of, g.Count}}
+		if i := slices.IndexFunc(all, g.sameCause); i >= 0 {
+			all[i].add(g)
+		} else {
+			all = append(all, g)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b failureGroup) int { return cmp.Compare(b.Count, a.Count) })
+	for i := range all {
+		all[i].Share = max(1, 100*all[i].Count/all[0].Count)
+	}
+	return all
+}
+
+func (g failureGroup) sameCause(other failureGroup) bool {
+	return g.Topic == other.Topic && g.Type == other.Type && g.Category == other.Category &&
+		g.Code == other.Code
+}
+
+func (g *failureGroup) add(other failureGroup) {
+	g.Count += other.Count
+	g.Capped = g.Capped || other.Capped
+	g.In = append(g.In, other.In...)
+	if other.First.Before(g.First) {
+		g.First = other.First
+	}
+	if other.Last.After(g.Last) {
+		g.Last = other.Last
+	}
+}
+
+// fleetLane is a lane with its holds, by the name of the database.
+type fleetLane struct {
+	outbox.Lane
+	Holds map[string]outbox.LaneState
+}
+
+// joinLanes shows each topic and each held lane once.
+func joinLanes(page *view, answered parts) {
+	all := map[outbox.Lane]fleetLane{}
+	add := func(l outbox.Lane) fleetLane {
+		if _, known := all[l]; !known {
+			all[l] = fleetLane{l, map[string]outbox.LaneState{}}
+		}
+		return all[l]
+	}
+	for _, p := range answered {
+		for _, t := range p.Result.(lanes).Topics {
+			add(outbox.Lane{Topic: t.Topic})
+		}
+		for _, held := range p.Result.(lanes).Lanes {
+			add(held.Lane).Holds[p.Database] = held
+		}
+	}
+	page.Template, page.Data = "fleet/lanes", slices.SortedFunc(maps.Values(all), compareLanes)
+}
+
+func compareLanes(a, b fleetLane) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.TenantID, b.TenantID),
+		cmp.Compare(a.Type, b.Type))
+}
