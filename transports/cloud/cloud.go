@@ -1,6 +1,6 @@
 // Package cloud has what the transports for the queues of cloud providers have in common. The
-// package amazon delivers to Amazon SQS and SNS, and the package google to Google Pub/Sub. A
-// program compiles only the client of the provider that it imports.
+// package amazon delivers to Amazon SQS and SNS, google to Google Pub/Sub, and azure to Azure
+// Service Bus. A program compiles only the client of the provider that it imports.
 //
 // All of them are one separate module, so the outbox itself does not depend on these clients.
 package cloud

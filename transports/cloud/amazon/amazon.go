@@ -148,7 +148,7 @@ func (t *Transport) entry(d outbox.Delivery) (entry, error) {
 		if group == "" {
 			group = d.MessageID
 		}
-		e.group, e.key = identifier(group), identifier(d.ProviderKey)
+		e.group, e.key = message.Identifier(group), message.Identifier(d.ProviderKey)
 	}
 	return e, nil
 }

@@ -1,4 +1,4 @@
-package amazon
+package message
 
 import (
 	"crypto/sha256"
@@ -7,9 +7,9 @@ import (
 
 const maxIdentifier = 128
 
-// identifier returns s as a message group or deduplication id. These have up to 128 visible ASCII
-// characters. It returns the hash of any other text.
-func identifier(s string) *string {
+// Identifier returns s as the id of a message group or a session, or for deduplication. These have
+// up to 128 visible ASCII characters. It returns the hash of any other text.
+func Identifier(s string) *string {
 	valid := s != "" && len(s) <= maxIdentifier
 	for i := 0; i < len(s) && valid; i++ {
 		valid = s[i] > ' ' && s[i] <= '~'
