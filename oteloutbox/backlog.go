@@ -1,6 +1,7 @@
 package oteloutbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,10 +159,7 @@ func (b *backlog) query(ctx context.Context) (map[place]outbox.TopicStats, error
 			errs = append(errs, err)
 			continue
 		}
-		table := p.Table
-		if table == "" {
-			table = outbox.DefaultTable
-		}
+		table := b.telemetry.label(cmp.Or(p.Table, outbox.DefaultTable))
 		for _, topic := range b.telemetry.processors.topics(table) {
 			stats = append(stats, outbox.TopicStats{Topic: topic})
 		}

@@ -41,7 +41,7 @@ func (t *Telemetry) served(table, topic string) *served {
 		if all != nil && (*all)[key] != nil {
 			return (*all)[key]
 		}
-		more := map[place]*served{key: t.serve(table, topic)}
+		more := map[place]*served{key: t.serve(t.label(table), topic)}
 		if all != nil {
 			maps.Copy(more, *all)
 		}

@@ -19,6 +19,7 @@ func (t *Telemetry) Enqueue(
 	ctx context.Context, table string, ms []outbox.Message,
 ) (map[string]string, func([]outbox.Receipt, error)) {
 	began := time.Now()
+	table = t.label(table)
 	name, topic := enqueueName, commonTopic(ms)
 	start := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindProducer), enqueueStart}
 	if topic != "" {

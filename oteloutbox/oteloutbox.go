@@ -56,6 +56,10 @@ type Options struct {
 	Parent bool
 	// Interval is the minimum time between two queries for [Telemetry.Backlog]. Zero: 15 s.
 	Interval time.Duration
+	// Database tells the outboxes of several databases apart, such as the shards of an
+	// [outbox.Fleet]: with "EU", the attribute outbox.table is "EU/outbox". Each database then
+	// needs a Telemetry of its own. Empty: the attribute is the name of the table.
+	Database string
 }
 
 // Telemetry is an [outbox.Instrument] for OpenTelemetry. One Telemetry can serve several outboxes.
@@ -96,6 +100,15 @@ func New(o Options) (*Telemetry, error) {
 		return nil, fmt.Errorf("oteloutbox: create the metrics of processors: %w", err)
 	}
 	return t, nil
+}
+
+// label returns the value of outbox.table. The database is a part of it, because alerts and panels
+// keep outboxes apart by this attribute.
+func (t *Telemetry) label(table string) string {
+	if t.opts.Database == "" {
+		return table
+	}
+	return t.opts.Database + "/" + table
 }
 
 func (o Options) withDefaults() Options {

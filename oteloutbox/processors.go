@@ -38,7 +38,7 @@ func (t *Telemetry) Processor(
 	p := &t.processors
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	in := p.table(name)
+	in := p.table(t.label(name))
 	in.concurrency += concurrency(cfg)
 	in.totals = append(in.totals, totals)
 	for topic := range cfg.Transports {

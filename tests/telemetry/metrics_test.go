@@ -149,3 +149,23 @@ func TestBacklogNeedsItsInstrument(t *testing.T) {
 	_, err := oteloutbox.New(oteloutbox.Options{Interval: -1})
 	require.ErrorIs(t, err, outbox.ErrInvalid)
 }
+
+func TestMetricsAndSpansNameTheDatabase(t *testing.T) {
+	tel := newTelemetry(t, oteloutbox.Options{Database: "shop:-80"})
+	db := tel.install(t)
+	enqueue(t.Context(), t, db, order("a"))
+	p := processor(t, db, &bytes.Buffer{}, &rig.Mailbox{}, outbox.TopicConfig{})
+	require.Equal(t, 1, p.ProcessOnce(t.Context()).Sent)
+	require.NoError(t, tel.Backlog(db))
+	metrics := tel.collect(t)
+	require.NotEmpty(t, metrics["outbox.messages"])
+	for name, series := range metrics {
+		for _, p := range series {
+			require.Equal(t, "shop:-80/outbox", p.attrs["outbox.table"], name)
+		}
+	}
+	require.Len(t, tel.spans.Ended(), 2)
+	for _, span := range tel.spans.Ended() {
+		require.Equal(t, "shop:-80/outbox", attrs(span.Attributes())["outbox.table"])
+	}
+}
