@@ -96,6 +96,11 @@ func perform(ctx context.Context, task Task, begin func() error, report func(Res
 			return fmt.Errorf("warm up: %w", err)
 		}
 	}
+	stop, err := profile(task)
+	if err != nil {
+		return err
+	}
+	defer stop()
 	if err := begin(); err != nil {
 		return err
 	}
@@ -104,6 +109,7 @@ func perform(ctx context.Context, task Task, begin func() error, report func(Res
 		return err
 	}
 	result := look().since(before)
+	stop()
 	if j.finish != nil {
 		if err := j.finish(&result); err != nil {
 			return err
