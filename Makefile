@@ -19,7 +19,7 @@ RACE_FLAGS = '-gcflags=modernc.org/...=-d=checkptr=0' \
 TEST_FLAGS = -vet=off -p $(PACKAGES) -parallel $(TESTS) -count=1 -timeout $(TIMEOUT)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup test test-servers test-vitess soak lint vuln
+.PHONY: help setup test test-servers test-planner test-vitess soak lint vuln
 .PHONY: bench bench-peers microbench cover screenshot example tidy clean
 
 help: ## list the targets
@@ -32,12 +32,16 @@ setup: ## install what the tests need: PostgreSQL, MariaDB, RabbitMQ, Chromium, 
 # cache what is compiled already. Optimising SQLite's C would take longer than its test.
 test: setup ## test every module with the race detector, against real servers
 	@CGO_ENABLED=1 CGO_CFLAGS=-O0 GOFLAGS="$$GOFLAGS -race $(RACE_FLAGS)" \
-		scripts/each.sh -j $(MODULES) -x tests/bench go test $(TEST_FLAGS) ./...
+		scripts/each.sh -j $(MODULES) -x tests/bench -x tests/vitess/planner \
+		go test $(TEST_FLAGS) ./...
 	@cd tests && GOWORK=off go run ./internal/mysqltest/mysqlbin mysql >/dev/null || \
 		echo "NOTHING WAS TESTED ON MYSQL"
 
 test-servers: setup ## test what depends on the server, on many (SERVERS="postgres-13 mysql-9.6")
 	@TIMEOUT=$(TIMEOUT) scripts/servers.sh $(SERVERS)
+
+test-planner: setup ## let the planner of Vitess check that an application stays on one shard
+	@cd tests/vitess/planner && GOWORK=off go test -count=1 .
 
 test-vitess: setup ## test on two shards of Vitess; the first run builds it in a quarter of an hour
 	@scripts/vitess.sh
@@ -59,7 +63,8 @@ bench-peers: setup ## compare everything with every peer: hours; writes bench.js
 	@cd tests/bench && GOWORK=off go run . -json ../../bench.json
 
 microbench: setup ## run the Go benchmarks of every module (BENCH=regexp selects)
-	@scripts/each.sh -x tests/bench go test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 0 ./...
+	@scripts/each.sh -x tests/bench -x tests/vitess/planner \
+		go test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 0 ./...
 
 cover: setup ## measure coverage of the root module by its own and the integration tests
 	@TIMEOUT=$(TIMEOUT) scripts/cover.sh

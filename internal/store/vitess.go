@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -88,7 +89,27 @@ func (s *Store) detectShards(db *gorm.DB) error {
 		return SettingError("Vitess cannot prepare the statements of the outbox; " +
 			"set interpolateParams=true in the DSN")
 	}
+	if keyRange.MatchString(database) {
+		return s.checkShard(db)
+	}
 	return nil
+}
+
+// keyRange matches the name of a shard that has only a part of its keyspace.
+var keyRange = regexp.MustCompile(`:([[:xdigit:]]+-|-[[:xdigit:]])`)
+
+// checkShard refuses a table that gives out ids beside the sequence. The gate is not checked, so
+// that the application goes on.
+func (s *Store) checkShard(db *gorm.DB) error {
+	table := s.engine.quote(s.options.Table)
+	var definition string
+	_ = collectRow(db, "SHOW CREATE TABLE "+table, nil, new(string), &definition) // may be missing
+	if !strings.Contains(definition, "NULL AUTO_INCREMENT") {
+		return nil
+	}
+	return SettingError("the id has AUTO_INCREMENT on a shard, which can take an id of the " +
+		"sequence and so fail a later transaction; give the table a sequence in the vschema, " +
+		"then run: ALTER TABLE " + table + " MODIFY id bigint NOT NULL")
 }
 
 // findOnShards is findExisting with a statement for each tenant. A UNION would lose the locks.

@@ -6,7 +6,6 @@ package vitess
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/oneshard"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/mysql"
@@ -47,88 +47,11 @@ func newShop(t *testing.T) *gorm.DB {
 	return db
 }
 
-// order is a business row that is on the shard of its tenant.
-type order struct {
-	ID       int64
-	TenantID string
-}
-
 func TestTheApplicationStaysOnOneShard(t *testing.T) {
 	db := newShop(t)
 	require.NoError(t, db.Exec("CREATE TABLE IF NOT EXISTS orders (id bigint PRIMARY KEY, tenant_id varchar(255) NOT NULL)").Error)
 	for _, tenant := range tenants {
-		t.Run(tenant, func(t *testing.T) { application(t, db, tenant) })
-	}
-}
-
-// application calls everything that an application calls in a transaction with a row of its own.
-func application(t *testing.T, db *gorm.DB, tenant string) {
-	do := func(work func(tx *gorm.DB) error) {
-		t.Helper()
-		require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
-			if err := tx.Create(&order{TenantID: tenant}).Error; err != nil {
-				return err
-			}
-			return work(tx)
-		}))
-	}
-	enqueue := func(keys ...string) (receipts []outbox.Receipt) {
-		t.Helper()
-		var ms []outbox.Message
-		for _, key := range keys {
-			ms = append(ms, rig.Keyed("order", tenant, key))
-		}
-		do(func(tx *gorm.DB) (err error) {
-			receipts, err = outbox.EnqueueAll(tx, ms)
-			return err
-		})
-		return receipts
-	}
-	first := enqueue("2")[0]
-	again := enqueue("3", "2", "1") // not in the order of the keys
-	require.Equal(t, rig.Repeat(first), again[1])
-	require.True(t, again[0].New && again[2].New)
-	require.Less(t, again[0].ID, again[2].ID, "ids have the order of the call")
-
-	do(func(tx *gorm.DB) error {
-		err := tx.Transaction(func(inner *gorm.DB) error { // a savepoint
-			_, err := outbox.EnqueueAll(inner, []outbox.Message{
-				rig.Keyed("order", tenant, "4"), rig.Keyed("order", tenant, "5"),
-			})
-			return errors.Join(rig.ErrUndo, err)
-		})
-		require.Equal(t, rig.ErrUndo.Error(), err.Error())
-		return nil
-	})
-	do(func(tx *gorm.DB) error {
-		n, err := outbox.Cancel(tx, outbox.Filter{TenantID: tenant, IdempotencyKey: "2"})
-		require.EqualValues(t, 1, n)
-		return err
-	})
-	heir := enqueue("2")[0]
-	require.True(t, heir.New, "it takes over the key of the cancelled message")
-	do(func(tx *gorm.DB) error {
-		address := "new@example.com"
-		revised, err := outbox.Revise(tx, heir.ID, outbox.Revision{Recipient: &address, TenantID: tenant})
-		require.True(t, revised)
-		return err
-	})
-	do(func(tx *gorm.DB) error {
-		found, err := outbox.RecordReport(tx, outbox.DeliveryReport{
-			Reference: outbox.Delivery{ID: first.ID, MessageID: first.MessageID}.Reference(),
-			TenantID:  tenant, Status: outbox.ReportDelivered, At: time.Now(),
-		})
-		require.True(t, found)
-		return err
-	})
-	for _, want := range []bool{true, false} {
-		do(func(tx *gorm.DB) error {
-			ran, err := outbox.ConsumeOnceFor(tx, tenant, "credits", first.MessageID, func(tx *gorm.DB) error {
-				return tx.Create(&order{TenantID: tenant}).Error
-			})
-			require.Equal(t, want, ran)
-			return err
-		})
+		t.Run(tenant, func(t *testing.T) { oneshard.Application(t, db, tenant) })
 	}
 }
 
@@ -210,4 +133,38 @@ func TestWhatCannotWorkIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "all shards", "without a migration, too")
 	err = open(t, "shop:-80", "").Use(outbox.Plugin{})
 	require.ErrorContains(t, err, "interpolateParams=true")
+}
+
+func TestAutoIncrementOnAShardIsRefused(t *testing.T) {
+	gate := newShop(t)
+	require.NoError(t, gate.Exec("ALTER TABLE outbox MODIFY id bigint NOT NULL AUTO_INCREMENT").Error)
+	install := func() error {
+		return open(t, "shop:80-", "&interpolateParams=true").Use(outbox.Plugin{SkipMigrate: true})
+	}
+	err := install()
+	require.ErrorContains(t, err, "AUTO_INCREMENT")
+	_, advice, _ := strings.Cut(err.Error(), "then run: ")
+	require.NoError(t, gate.Exec(advice).Error)
+	require.NoError(t, install())
+}
+
+// The processor of one shard has leased all its messages and stands still, like a killed one.
+func TestAShardWithoutAProcessorDelaysNoOther(t *testing.T) {
+	gate := newShop(t)
+	for _, tenant := range tenants {
+		rig.Enqueue(t, gate, rig.Keyed("x", tenant, "1"))
+	}
+	var shards [2]*gorm.DB
+	for i, name := range []string{"shop:-80", "shop:80-"} {
+		shards[i] = open(t, name, "&interpolateParams=true")
+		require.NoError(t, shards[i].Use(outbox.Plugin{SkipMigrate: true}))
+	}
+	var meanwhile outbox.Summary
+	var once sync.Once
+	late := rig.Drain(t, shards[0], outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+		once.Do(func() { meanwhile = rig.Drain(t, shards[1], &rig.Mailbox{}) })
+		return "", nil
+	}))
+	require.NotZero(t, meanwhile.Sent)
+	require.Equal(t, len(tenants), meanwhile.Sent+late.Sent)
 }
