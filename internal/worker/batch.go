@@ -29,11 +29,8 @@ type lot struct {
 	due   int64 // zero: it does not matter
 }
 
-func (p *pool) lotOf(c *claim) lot {
-	l := lot{token: c.Token, held: c.blocked || c.wait > 0}
-	if p.calls.Group != nil {
-		l.group = p.calls.Group(c.Claim)
-	}
+func lotOf(c *claim) lot {
+	l := lot{token: c.Token, group: c.group, held: c.blocked || c.wait > 0}
 	if !c.UnknownSince.IsZero() {
 		l.since = c.UnknownSince.UnixMicro()
 		if !c.Reclaimed {
@@ -43,18 +40,14 @@ func (p *pool) lotOf(c *claim) lot {
 	return l
 }
 
-// bundle divides claims into batches, in their order. It leaves out those behind others of their
-// run.
+// bundle divides claims into batches, in their order.
 func (p *pool) bundle(claims []*claim) (batches [][]*claim) {
 	open := map[lot]*[]*claim{} // the batch that the next message of a lot joins
 	var all []*[]*claim
 	var last lot
 	var batch *[]*claim
 	for _, c := range claims {
-		if c.follows {
-			continue
-		}
-		if l := p.lotOf(c); batch == nil || l != last {
+		if l := lotOf(c); batch == nil || l != last {
 			last = l
 			batch = open[l]
 		}
@@ -73,13 +66,14 @@ func (p *pool) bundle(claims []*claim) (batches [][]*claim) {
 
 // submitBatches is submit for a pool with batches.
 func (l *pipeline) submitBatches(claims []*claim) {
-	batches := l.pool.bundle(claims)
-	following := 0
-	for _, c := range claims {
-		if c.follows {
-			following++
+	if group := l.pool.calls.Group; group != nil {
+		for _, c := range claims {
+			c.group = group(c.Claim)
 		}
 	}
+	heads := slices.DeleteFunc(slices.Clone(claims), func(c *claim) bool { return c.follows })
+	batches := l.pool.bundle(heads)
+	following := len(claims) - len(heads)
 	l.reserved.Add(-int64(len(claims)))
 	free := -l.waiting()
 	l.following.Add(int64(following))
@@ -102,8 +96,12 @@ func (l *pipeline) sendBatches(ctx context.Context) {
 	defer l.senders.Done()
 	for batch := range l.batches {
 		l.pool.slots <- struct{}{}
-		for len(batch) > 0 {
-			batch = l.deliverBatch(ctx, batch)
+		for batches := [][]*claim{batch}; len(batches) > 0; {
+			var next []*claim
+			for _, batch := range batches {
+				next = append(next, l.deliverBatch(ctx, batch)...)
+			}
+			batches = l.pool.bundle(next) // the messages of a run can be of different lots
 		}
 		l.free(nil)
 	}

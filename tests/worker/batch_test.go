@@ -307,6 +307,25 @@ func TestABatchHasOneGroup(t *testing.T) {
 	}
 }
 
+// The first messages of all keys share a call. Those behind them must not.
+func TestLaterMessagesOfOrderingKeysKeepTheirGroups(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	for _, key := range []string{"a", "b", "c"} {
+		r.Enqueue(1, outbox.Message{OrderingKey: key, Type: "shared"})
+		r.Enqueue(2, outbox.Message{OrderingKey: key, Type: key})
+	}
+	var made calls
+	byType := func(d outbox.Delivery) string { return d.Type }
+	topic := batched(t, outbox.BatchConfig{Size: 10, Group: byType}, made.accept)
+	p := r.Processor(r.Open(), outbox.ProcessorConfig{Topics: orders(topic)})
+	require.Equal(t, 9, p.ProcessOnce(t.Context()).Sent)
+	require.Len(t, made.all()[0], 3)
+	for _, ds := range made.all()[1:] {
+		require.Len(t, ds, 1)
+	}
+}
+
 func TestPerTenantCountsTheMessagesOfABatch(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
