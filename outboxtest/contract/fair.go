@@ -96,6 +96,9 @@ func checkFairRun(t *testing.T, db *gorm.DB) {
 	}))
 	cfg.BatchSize = 20
 	startRun(t, db, cfg)
+	for n := int64(100); n <= 2*backlog; n += 100 { // however slow the database is
+		eventually(t, func() bool { return sent.Load() >= n }, "the backlogs move")
+	}
 	eventually(t, settled(t, db, 2*backlog+3), "all are sent")
 	require.EqualValues(t, 2*backlog+3, sent.Load(), "each once")
 	for _, tenant := range []string{"-1", "7", "11"} {

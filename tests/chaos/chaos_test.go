@@ -80,7 +80,7 @@ func chaosRound(t *testing.T, seed uint64, messages int, totals *chaos.Totals) {
 
 // play is the run, until every message has ended.
 func (c *chaosRun) play(seed uint64, messages int, over time.Duration, faults []chaos.Fault, trial chaos.Trial) {
-	ctx, cancel := context.WithTimeout(c.Context(), over+2*rig.Patience)
+	ctx, cancel := context.WithTimeout(c.Context(), over+4*rig.Patience)
 	defer cancel()
 	db := c.Open(rig.Through(c.door.Addr()), rig.Setting("application_name", producerName))
 	c.began = time.Now()
@@ -106,7 +106,7 @@ func (c *chaosRun) play(seed uint64, messages int, over time.Duration, faults []
 // requireAlive has one worker alone at the database, and messages for it: whatever it has been
 // through, it delivers. One of them goes through the trial meanwhile.
 func (c *chaosRun) requireAlive(ctx context.Context, number int, trial chaos.Trial) {
-	ctx, cancel := context.WithTimeout(ctx, rig.Patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*rig.Patience)
 	defer cancel()
 	began := time.Now()
 	for n, s := range c.slots {

@@ -102,7 +102,8 @@ func noStatementReadsWhatHasEnded(t *testing.T, database newDatabase) {
 	}
 	claims := 0
 	for _, statement := range ran {
-		if !strings.Contains(statement, "outbox") || strings.HasPrefix(statement, "INSERT") {
+		readsNothing := strings.HasPrefix(statement, "INSERT") || strings.HasPrefix(statement, "SET ")
+		if readsNothing || !strings.Contains(statement, "outbox") {
 			continue
 		}
 		if strings.Contains(statement, "FORCE INDEX (`outbox_due`)") {
