@@ -98,6 +98,7 @@ func FuzzMarshal(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
+		require.Equal(t, json.Valid(text), Valid(text))
 		if len(text) == 0 {
 			return // null, by definition
 		}

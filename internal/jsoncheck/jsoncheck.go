@@ -43,6 +43,12 @@ func Marshal(v any, limit int) (json.RawMessage, error) {
 	return text, nil
 }
 
+// Valid is json.Valid, and several times as fast for the texts that Marshal accepts.
+func Valid(text []byte) bool {
+	s := scanner{text: text}
+	return s.document() == nil || json.Valid(text)
+}
+
 // textOf returns v as JSON text. The text of a json.RawMessage is not checked.
 func textOf(v any) (json.RawMessage, error) {
 	text, raw := v.(json.RawMessage)

@@ -105,7 +105,7 @@ func (s *scanner) quoted() error {
 		case c < ' ':
 			return s.invalid("control characters in strings to be escaped")
 		case c < utf8.RuneSelf:
-			s.pos++
+			s.pos += plainPrefix(s.text[s.pos:])
 		default:
 			r, size := utf8.DecodeRune(s.text[s.pos:])
 			if r == utf8.RuneError && size == 1 {
@@ -116,6 +116,16 @@ func (s *scanner) quoted() error {
 		}
 	}
 	return s.invalid("a closing double quote")
+}
+
+// plainPrefix returns how many bytes at the start of text stand for themselves in a string.
+func plainPrefix(text []byte) int {
+	for i, c := range text {
+		if c < ' ' || c >= utf8.RuneSelf || c == '"' || c == '\\' {
+			return i
+		}
+	}
+	return len(text)
 }
 
 // escape checks and skips a whole escape, so the second of two backslashes never starts another

@@ -10,48 +10,54 @@ import (
 // protocol supports, and the server parses it in half the time of JSON.
 type array struct {
 	literal []byte
-	filled  bool // an element is not NULL
+	nulls   int // behind the literal; they are written only if the array has any value
 }
 
+// separate prepares the literal for the next value.
 func (a *array) separate() {
-	if len(a.literal) == 0 {
-		a.literal = append(a.literal, '{')
-	} else {
-		a.literal = append(a.literal, ',')
+	a.writeNulls()
+	a.literal = append(a.literal, ',')
+}
+
+func (a *array) writeNulls() {
+	for ; a.nulls > 0; a.nulls-- {
+		a.literal = append(a.literal, ",NULL"...)
 	}
 }
 
 // text appends a quoted text.
 func (a *array) text(s string) {
 	a.separate()
-	a.filled = true
-	literal := append(a.literal, '"')
-	for i := strings.IndexAny(s, `"\`); i >= 0; i = strings.IndexAny(s, `"\`) {
-		literal = append(literal, s[:i]...)
-		literal = append(literal, '\\', s[i])
-		s = s[i+1:]
+	if strings.Contains(s, `"`) || strings.Contains(s, `\`) {
+		s = escapeElement.Replace(s)
 	}
-	literal = append(literal, s...)
-	a.literal = append(literal, '"')
+	a.literal = append(append(append(a.literal, '"'), s...), '"')
 }
 
-// textOrNull appends a text, or NULL if it is empty.
-func (a *array) textOrNull(s string) {
-	if s == "" {
+var escapeElement = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
+
+// textUnless appends a text, or NULL if it is the usual one.
+func (a *array) textUnless(s, usual string) {
+	if s == usual {
 		a.null()
 	} else {
 		a.text(s)
 	}
 }
 
-func (a *array) null() {
-	a.separate()
-	a.literal = append(a.literal, "NULL"...)
+// numberUnless appends a number, or NULL if it is the usual one.
+func (a *array) numberUnless(n, usual int64) {
+	if n == usual {
+		a.null()
+	} else {
+		a.number(n)
+	}
 }
+
+func (a *array) null() { a.nulls++ }
 
 func (a *array) number(n int64) {
 	a.separate()
-	a.filled = true
 	a.literal = strconv.AppendInt(a.literal, n, 10)
 }
 
@@ -67,43 +73,72 @@ func (a *array) time(t any) {
 // param returns the finished literal. Without any value it returns nil, and unnest fills the column
 // with NULL.
 func (a array) param() any {
-	if !a.filled {
+	if a.literal == nil {
 		return nil
 	}
-	return string(append(a.literal, '}'))
+	a.writeNulls()
+	return "{" + string(a.literal[1:]) + "}"
 }
 
-// messageArrays is the rowParams of PostgreSQL. It returns one array per column.
+// messageArrays is the rowParams of PostgreSQL. It returns values of the first row, the payloads,
+// and an array for each other column. Most rows of a call have the values of the first. These are
+// NULL, so that most arrays are not sent at all.
 func messageArrays(rows []Row) ([]any, error) {
-	var columns [15]array
-	for i, r := range rows {
-		if r.id != 0 {
-			columns[0].number(r.id)
-		}
-		columns[1].number(int64(i))
-		columns[2].text(r.Tenant)
-		columns[3].text(r.Topic)
-		columns[4].text(r.Type)
-		columns[5].text(r.Recipient)
-		columns[6].text(string(r.Payload))
-		columns[7].textOrNull(string(r.Headers))
-		columns[8].text(r.MessageID)
-		columns[9].textOrNull(r.Key)
-		columns[10].textOrNull(r.OrderingKey)
-		columns[11].number(int64(r.MaxAttempts))
-		columns[12].time(r.DueAt)
-		columns[13].number(r.Delay)
-		columns[14].time(r.ExpiresAt)
+	first := &rows[0]
+	var columns messageColumns
+	for i := range rows {
+		columns.add(&rows[i], first)
 	}
-	params := make([]any, len(columns))
-	for i, column := range columns {
-		params[i] = column.param()
+	params := []any{
+		first.Tenant, first.Topic, first.Type, first.Recipient, first.MaxAttempts, first.Delay,
+		payloadList(rows),
+	}
+	for _, column := range columns {
+		params = append(params, column.param())
 	}
 	return params, nil
 }
 
-// sentArrays returns the parameters of postgresRecordSent.
-func sentArrays(outcomes []Outcome) []any {
+// messageColumns are the arrays of postgresRows.
+type messageColumns [13]array
+
+func (c *messageColumns) add(r, first *Row) {
+	c[0].numberUnless(r.id, 0)
+	c[1].textUnless(r.Tenant, first.Tenant)
+	c[2].textUnless(r.Topic, first.Topic)
+	c[3].textUnless(r.Type, first.Type)
+	c[4].textUnless(r.Recipient, first.Recipient)
+	c[5].numberUnless(int64(r.MaxAttempts), int64(first.MaxAttempts))
+	c[6].numberUnless(r.Delay, first.Delay)
+	c[7].textUnless(string(r.Headers), "")
+	c[8].text(r.MessageID)
+	c[9].textUnless(r.Key, "")
+	c[10].textUnless(r.OrderingKey, "")
+	c[11].time(r.DueAt)
+	c[12].time(r.ExpiresAt)
+}
+
+// payloadList returns the payloads as one JSON array, in which they need no escapes. Each has been
+// checked to be one JSON value.
+func payloadList(rows []Row) string {
+	size := len(rows) + 1
+	for i := range rows {
+		size += len(rows[i].Payload)
+	}
+	var list strings.Builder
+	list.Grow(size)
+	before := byte('[')
+	for i := range rows {
+		list.WriteByte(before)
+		list.Write(rows[i].Payload)
+		before = ','
+	}
+	list.WriteByte(']')
+	return list.String()
+}
+
+// sentArrays returns the ids, the tokens and the external ids of outcomes.
+func sentArrays(outcomes []Outcome) (_, _, _ any) {
 	var ids, tokens, externals array
 	for _, o := range outcomes {
 		ids.number(o.ID)
@@ -114,5 +149,5 @@ func sentArrays(outcomes []Outcome) []any {
 			externals.text(*o.External)
 		}
 	}
-	return []any{ids.param(), tokens.param(), externals.param(), ids.param()}
+	return ids.param(), tokens.param(), externals.param()
 }

@@ -11,9 +11,9 @@ func TestArraysQuoteWhatTheyHold(t *testing.T) {
 	var texts, numbers, times, none array
 	for _, s := range []string{`plain`, ``, `NULL`, `a"b\c`, `{x,y}`, `""`, `\`, "ñ\n"} {
 		texts.text(s)
-		none.textOrNull("")
+		none.textUnless("", "")
 	}
-	texts.textOrNull("")
+	texts.textUnless("", "")
 	numbers.number(-1)
 	numbers.null()
 	numbers.number(7)

@@ -52,11 +52,16 @@ func (postgres) claim(
 func (p postgres) record(
 	s *Store, db *gorm.DB, statement query, outcomes []Outcome,
 ) ([]int64, error) {
-	if statement != recordSQL ||
-		slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.justSent() }) {
-		return p.returning.record(s, db, statement, outcomes)
+	switch {
+	case statement == deleteSentSQL || statement == deleteSentUnlockedSQL:
+		ids, tokens, _ := sentArrays(outcomes)
+		return p.write(db, s.sql[statement], ids, tokens, ids)
+	case statement == recordSQL &&
+		!slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.justSent() }):
+		ids, tokens, externals := sentArrays(outcomes)
+		return p.write(db, s.sql[recordSentSQL], ids, tokens, externals, ids)
 	}
-	return p.write(db, s.sql[recordSentSQL], sentArrays(outcomes)...)
+	return p.returning.record(s, db, statement, outcomes)
 }
 
 func (postgres) queries() queries {
@@ -94,8 +99,8 @@ func (postgres) queries() queries {
 		recordSQL:             waiting.Replace(lastError.Replace(postgresRecord)),
 		recordUnlockedSQL:     unlocked.Replace(lastError.Replace(postgresRecord)),
 		recordSentSQL:         postgresRecordSent,
-		deleteSentSQL:         waiting.Replace(postgresDeleteSent),
-		deleteSentUnlockedSQL: unlocked.Replace(postgresDeleteSent),
+		deleteSentSQL:         postgresDeleteSent + `CAST(? AS bigint[])) RETURNING id`,
+		deleteSentUnlockedSQL: postgresDeleteSent + postgresUnlocked + `) RETURNING id`,
 		statesSQL:             postgresStates,
 		clockSQL: `
 WITH c AS (SELECT {now} + (?) * interval '1 microsecond' AS at) SELECT at FROM c`,
@@ -231,14 +236,17 @@ FROM (SELECT id AS record_id, token, external, 'sent' AS status, NULL AS categor
 WHERE r.id = ANY(CAST(? AS bigint[])) AND r.id = o.record_id AND r.lease_token = o.token
 RETURNING id`
 
-// postgresDeleteSent deletes sent records, for outboxes that do not keep them.
-const postgresDeleteSent = `
-WITH o AS MATERIALIZED (
-	SELECT * FROM json_to_recordset(CAST(? AS json)) AS o(record_id bigint, token text)
+// postgresDeleteSent deletes sent records, for outboxes that do not keep them. The array of their
+// ids completes it, or postgresUnlocked.
+const (
+	postgresDeleteSent = `
+DELETE FROM {table} AS r
+USING unnest(CAST(? AS bigint[]), CAST(? AS text[])) AS o(record_id, token)
+WHERE r.id = o.record_id AND r.lease_token = o.token AND r.id = ANY(`
+
+	postgresUnlocked = `ARRAY(
+	SELECT f.id FROM {table} AS f WHERE f.id = ANY(CAST(? AS bigint[])) FOR UPDATE SKIP LOCKED)`
 )
-DELETE FROM {table}
-WHERE id = ANY(ARRAY({locked or not})) AND (id, lease_token) IN (SELECT record_id, token FROM o)
-RETURNING id`
 
 // postgresStates returns the current state of records.
 const postgresStates = `
@@ -263,16 +271,22 @@ const (
 INSERT INTO {table} (` + postgresColumns + `)
 VALUES (` + postgresValues + `)`
 
-	postgresRows = `unnest(CAST(? AS bigint[]), CAST(? AS integer[]), CAST(? AS text[]), CAST(? AS text[]),
-		CAST(? AS text[]), CAST(? AS text[]), CAST(? AS jsonb[]), CAST(? AS jsonb[]), CAST(? AS uuid[]),
-		CAST(? AS text[]), CAST(? AS text[]), CAST(? AS integer[]), CAST(? AS timestamptz[]), CAST(? AS bigint[]),
-		CAST(? AS timestamptz[]))
-	AS m(id, n, tenant, topic, type, recipient, payload, headers, message_id, key, ordering_key, max_attempts,
-		due_at, delay, expires_at)`
+	// postgresRows has the parameters of messageArrays. The order by n costs no sort.
+	postgresRows = `(
+	SELECT a.id, a.n, a.payload, a.headers, a.message_id, a.key, a.ordering_key, a.due_at, a.expires_at,
+		coalesce(a.tenant, CAST(? AS text)) AS tenant, coalesce(a.topic, CAST(? AS text)) AS topic,
+		coalesce(a.type, CAST(? AS text)) AS type, coalesce(a.recipient, CAST(? AS text)) AS recipient,
+		coalesce(a.max_attempts, CAST(? AS integer)) AS max_attempts, coalesce(a.delay, CAST(? AS bigint)) AS delay
+	FROM ROWS FROM (jsonb_array_elements(CAST(? AS jsonb)), unnest(CAST(? AS bigint[]), CAST(? AS text[]),
+		CAST(? AS text[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS integer[]), CAST(? AS bigint[]),
+		CAST(? AS jsonb[]), CAST(? AS uuid[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS timestamptz[]),
+		CAST(? AS timestamptz[]))) WITH ORDINALITY
+	AS a(payload, id, tenant, topic, type, recipient, max_attempts, delay, headers, message_id, key,
+		ordering_key, due_at, expires_at, n)) AS m`
 
 	postgresInsert = `
 INSERT INTO {table} (` + postgresColumns + `)
-SELECT CAST(m.tenant AS {tenant type}), m.topic, m.type, m.recipient, coalesce(m.payload, 'null'), m.headers,
+SELECT CAST(m.tenant AS {tenant type}), m.topic, m.type, m.recipient, m.payload, m.headers,
 	m.message_id, m.key, ` + replacesNone + `, m.ordering_key, 'pending', 0, m.max_attempts,
 	coalesce(m.due_at, {now} + m.delay * interval '1 microsecond'), m.expires_at, {now}, {now}
 FROM ` + postgresRows + `
@@ -280,7 +294,7 @@ ORDER BY m.n`
 
 	postgresInsertWithIDs = `
 INSERT INTO {table} (id, ` + postgresColumns + `)
-SELECT m.id, CAST(m.tenant AS {tenant type}), m.topic, m.type, m.recipient, coalesce(m.payload, 'null'), m.headers,
+SELECT m.id, CAST(m.tenant AS {tenant type}), m.topic, m.type, m.recipient, m.payload, m.headers,
 	m.message_id, m.key, ` + replacesNone + `, m.ordering_key, 'pending', 0, m.max_attempts,
 	coalesce(m.due_at, call.now + m.delay * interval '1 microsecond'), m.expires_at, call.now, call.now
 FROM (SELECT CAST(? AS timestamptz) AS now) AS call, ` + postgresRows + `

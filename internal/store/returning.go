@@ -30,8 +30,8 @@ func (returning) join(a, b string) string { return a + " || " + b }
 func (returning) openKey() string { return "ordering_key" }
 
 func (returning) write(db *gorm.DB, statement string, args ...any) (ids []int64, err error) {
+	var id int64
 	err = collect(db, func(rows *sql.Rows) error {
-		var id int64
 		err := rows.Scan(&id)
 		ids = append(ids, id)
 		return err

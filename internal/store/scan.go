@@ -16,9 +16,10 @@ import (
 // database/sql would use reflection for each column.
 type claimRow struct {
 	values [17]any
-	into   []any // pointers to the values, and to those of further columns
-	most   int64 // bytes of payloads, after which they are left unread; zero: no limit
-	read   int64 // bytes so far
+	into   []any   // pointers to the values, and to those of further columns
+	most   int64   // bytes of payloads, after which they are left unread; zero: no limit
+	read   int64   // bytes so far
+	block  []Claim // the next claims are allocated together
 }
 
 // scan reads a row. Further columns are scanned into others, which are the same for all rows.
@@ -50,7 +51,7 @@ func (r *claimRow) claim() (_ *Claim, wrong error) {
 		wrong = errors.Join(wrong, t.Scan(column()))
 		return t.Time
 	}
-	c := &Claim{}
+	c := r.next()
 	c.ID = number()
 	c.Closed = policy.Status(text())
 	c.TenantID = text()
@@ -77,6 +78,15 @@ func (r *claimRow) claim() (_ *Claim, wrong error) {
 	}
 	c.OrderingKey = text()
 	return c, wrong
+}
+
+// next returns an empty claim. Blocks grow, because most statements return few rows.
+func (r *claimRow) next() *Claim {
+	if len(r.block) == cap(r.block) {
+		r.block = make([]Claim, 0, min(2*cap(r.block)+1, 100))
+	}
+	r.block = r.block[:len(r.block)+1]
+	return &r.block[len(r.block)-1]
 }
 
 // payload sets the payload of a claim, unless it is too much. The first one is always read, so that

@@ -25,6 +25,7 @@ var enqueueChecks = []check{
 	{"applies the plugin's defaults", checkDefaults},
 	{"takes none", checkEnqueueNone},
 	{"takes 5000 in order", checkMany},
+	{"keeps the messages of a call apart", checkMixed},
 	{"ignores the caller's clauses", checkClauses},
 	{"leaves the caller's handle as it was", checkHandleUnchanged},
 	{"needs the plugin", checkNotInstalled},
@@ -218,6 +219,29 @@ func checkMany(t *testing.T, db *gorm.DB) {
 			)
 		}
 		seen[r.MessageID] = true
+	}
+}
+
+// checkMixed has each message be the first of a call once.
+func checkMixed(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	ms := []outbox.Message{
+		{Topic: "a", TenantID: "t", Type: "x", Recipient: "r", MaxAttempts: 3, Payload: []int{1, 2}},
+		{Topic: "b", MaxAttempts: 1},
+		{Topic: "a", TenantID: "NULL", Type: `{"\,}`, Recipient: "r", MaxAttempts: 3, Payload: "],["},
+	}
+	for range ms {
+		ms = append(ms[1:], ms[0])
+		enqueue(t, db, ms...)
+		all := records(t, db)
+		for i, r := range all[len(all)-len(ms):] {
+			m := ms[i]
+			require.Equal(t, []any{m.Topic, m.TenantID, m.Type, m.Recipient, m.MaxAttempts},
+				[]any{r.Topic, r.TenantID, r.Type, r.Recipient, r.MaxAttempts})
+			payload, err := json.Marshal(m.Payload)
+			require.NoError(t, err)
+			require.JSONEq(t, string(payload), string(r.Payload))
+		}
 	}
 }
 

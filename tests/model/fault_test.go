@@ -58,6 +58,7 @@ const (
 	inClaims    = "leased_until = CASE WHEN"
 	inWrites    = "coalesce(o.external,"
 	inDeletions = "(SELECT record_id, token FROM" // of what was sent: a write too
+	inPostgresDeletions = "AS o(record_id, token)"
 )
 
 // faultyPool is a pool whose statements fail as it is told.
@@ -85,7 +86,8 @@ func (p *faultyPool) set(fault string, forget map[int64]bool) {
 // around runs a statement. Every statement of a processor comes this way.
 func (p *faultyPool) around(query string, args []any, run func() error) error {
 	claim := strings.Contains(query, inClaims)
-	write := strings.Contains(query, inWrites) || strings.Contains(query, inDeletions)
+	write := strings.Contains(query, inWrites) || strings.Contains(query, inDeletions) ||
+ strings.Contains(query, inPostgresDeletions)
 	if write && p.forgets(args) {
 		return refusal(forgetful)
 	}
