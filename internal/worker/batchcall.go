@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/gorm-outbox/outbox/internal/store"
@@ -14,9 +15,11 @@ type batchSender struct{ *sender }
 // together. It returns within the timeout plus returnGrace, however the transport behaves.
 func (l *pipeline) attemptBatch(ctx context.Context, claims []*claim) {
 	attempts := make([]*attempt, len(claims))
+	block := make([]attempt, len(claims))
 	each(len(claims), func(i int) {
 		c := claims[i]
-		attempts[i] = &attempt{ctx: ctx, sender: l.sender, pipeline: l, claim: c}
+		block[i] = attempt{ctx: ctx, sender: l.sender, pipeline: l, claim: c}
+		attempts[i] = &block[i]
 		attempts[i].ctx = l.sender.beginAttempt(ctx, c)
 	})
 	began := time.Now()
@@ -77,7 +80,7 @@ func (l *pipeline) decideBatch(attempts []*attempt, most time.Duration) (sent []
 		if _, ended := settled[a]; ended {
 			continue
 		}
-		if s.inFlight.add(a.claim.ID) {
+		if s.inFlight.add(a.claim.ID, flight{}) {
 			sent = append(sent, a)
 		} else {
 			settled[a] = s.judge(a.claim, "", errInFlight)
@@ -190,6 +193,7 @@ func (l *pipeline) concludeBatch(attempts []*attempt, verdicts []Verdict, took t
 		l.endRun(&outcomes[i], true)
 	}
 	all := outcomes[0]
+	all.behind = slices.Grow(all.behind, len(outcomes))
 	for _, o := range outcomes[1:] {
 		all.behind = append(append(all.behind, o), o.behind...)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 // sender calls transports, and judges and reports the results.
 type sender struct {
 	shared   *shared
-	inFlight idSet // records that a transport of this process is delivering
+	inFlight *flights // separate, so that its timer does not keep the worker alive
 	accounts accountFaults
 	uncoded  atomic.Bool // the hint about errors without a code was logged
 }
@@ -96,30 +95,4 @@ func (s *sender) logAttempt(ctx context.Context, c *claim, v Verdict, took time.
 		attrs = append(attrs, "retry_in", v.Delay)
 	}
 	s.shared.cfg.Logger.Log(ctx, level, text, attrs...)
-}
-
-// idSet is a set of record ids.
-type idSet struct {
-	mu  sync.Mutex
-	ids map[int64]struct{}
-}
-
-// add adds a record, and reports whether it was not in the set before.
-func (s *idSet) add(id int64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, present := s.ids[id]; present {
-		return false
-	}
-	if s.ids == nil {
-		s.ids = map[int64]struct{}{}
-	}
-	s.ids[id] = struct{}{}
-	return true
-}
-
-func (s *idSet) remove(id int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.ids, id)
 }

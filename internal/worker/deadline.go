@@ -1,0 +1,65 @@
+package worker
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// deadline is the context of an attempt. It behaves like context.WithDeadline, but creates that
+// context and its timer only when somebody waits for it, or asks after its end.
+type deadline struct {
+	parent context.Context
+	at     time.Time
+
+	mu     sync.Mutex
+	inner  context.Context // nil until it is needed
+	cancel context.CancelFunc
+	ended  bool // before at, and without inner
+}
+
+// Deadline implements [context.Context].
+func (d *deadline) Deadline() (time.Time, bool) {
+	if at, ok := d.parent.Deadline(); ok && at.Before(d.at) {
+		return at, true
+	}
+	return d.at, true
+}
+
+// Done implements [context.Context].
+func (d *deadline) Done() <-chan struct{} { return d.current(true).Done() }
+
+// Err implements [context.Context].
+func (d *deadline) Err() error { return d.current(false).Err() }
+
+// Value implements [context.Context]. Package context finds inner through it, and so needs no
+// goroutine for a derived context.
+func (d *deadline) Value(key any) any { return d.current(false).Value(key) }
+
+// current returns inner, or the parent as long as that gives the same answers.
+func (d *deadline) current(waits bool) context.Context {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case d.inner != nil:
+	case d.ended:
+		d.inner, d.cancel = context.WithCancel(d.parent)
+		d.cancel()
+	case waits || time.Until(d.at) <= 0:
+		d.inner, d.cancel = context.WithDeadline(d.parent, d.at)
+	default:
+		return d.parent
+	}
+	return d.inner
+}
+
+// end cancels the context.
+func (d *deadline) end() {
+	d.mu.Lock()
+	cancel := d.cancel
+	d.ended = time.Until(d.at) > 0
+	d.mu.Unlock()
+	if cancel != nil {
+		cancel()
+	}
+}

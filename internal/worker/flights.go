@@ -1,0 +1,69 @@
+package worker
+
+import (
+	"sync"
+	"time"
+)
+
+// flights are the records that a transport of this process is delivering. One timer watches all of
+// them, because nearly every call returns in time.
+type flights struct {
+	mu    sync.Mutex
+	byID  map[int64]flight
+	timer *time.Timer
+	next  time.Time // when the timer fires; zero: it is not set
+}
+
+// flight is a call of a transport. The zero value is not watched.
+type flight struct {
+	overdue time.Time
+	call    interface{ giveUp() } // called once it is overdue, in a goroutine of its own
+}
+
+// add adds a record, and reports whether it was not in flight before.
+func (s *flights) add(id int64, f flight) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, present := s.byID[id]; present {
+		return false
+	}
+	if s.byID == nil {
+		s.byID = map[int64]flight{}
+	}
+	s.byID[id] = f
+	s.watch(f)
+	return true
+}
+
+func (s *flights) remove(id int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byID, id)
+}
+
+// watch makes the timer fire when f is overdue, unless it fires earlier. The caller holds mu.
+func (s *flights) watch(f flight) {
+	if f.call == nil || !s.next.IsZero() && !f.overdue.Before(s.next) {
+		return
+	}
+	if s.timer != nil {
+		s.timer.Stop()
+	}
+	s.next = f.overdue
+	s.timer = time.AfterFunc(time.Until(f.overdue), s.giveUpOverdue)
+}
+
+// giveUpOverdue gives up the calls that are overdue. Their records stay in flight.
+func (s *flights) giveUpOverdue() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.next = time.Time{}
+	for id, f := range s.byID {
+		if f.call != nil && time.Until(f.overdue) <= 0 {
+			s.byID[id] = flight{}
+			go f.call.giveUp()
+		} else {
+			s.watch(f)
+		}
+	}
+}
