@@ -22,15 +22,16 @@ func (t *Transport) SendBatch(
 	}
 	results := make([]outbox.BatchResult, len(ds))
 	records := make([]*kgo.Record, 0, len(ds))
-	of := make(map[*kgo.Record]int, len(ds)) // the message of a record
-	for i, d := range ds {
-		record, err := t.record(d)
+	of := make([]int, 0, len(ds)) // the message of each record
+	memory := newBlock(len(ds))
+	for i := range ds {
+		record, err := t.record(&ds[i], memory)
 		if err != nil {
 			results[i].Err = err
 			continue
 		}
 		records = append(records, record)
-		of[record] = i
+		of = append(of, i)
 	}
 	if len(records) == 0 {
 		return results, nil
@@ -43,21 +44,34 @@ func (t *Transport) SendBatch(
 		t.reached.Store(false)
 		return nil, failure(ctx, err)
 	}
+	failed := map[*kgo.Record]error{} // the results have another order
 	for _, p := range produced {
-		i := of[p.Record]
-		switch {
-		case batchRefused(p.Err):
-			results[i].ExternalID, results[i].Err = t.Send(ctx, ds[i])
-		case p.Err != nil:
-			if !answered(p.Err) {
-				t.reached.Store(false)
-			}
-			results[i].Err = failure(ctx, p.Err)
-		default:
-			results[i].ExternalID = externalID(p.Record)
+		if p.Err != nil {
+			failed[p.Record] = p.Err
 		}
 	}
+	for n, i := range of {
+		results[i] = t.result(ctx, &ds[i], records[n], failed[records[n]])
+	}
 	return results, nil
+}
+
+// result returns what became of a message whose record was produced with this error.
+func (t *Transport) result(
+	ctx context.Context, d *outbox.Delivery, record *kgo.Record, err error,
+) (r outbox.BatchResult) {
+	switch {
+	case err == nil:
+		r.ExternalID = externalID(record)
+	case batchRefused(err):
+		r.ExternalID, r.Err = t.Send(ctx, *d)
+	default:
+		if !answered(err) {
+			t.reached.Store(false)
+		}
+		r.Err = failure(ctx, err)
+	}
+	return r
 }
 
 // produceAll is produce for several records.
@@ -82,5 +96,6 @@ func (t *Transport) produceAll(
 
 // externalID returns partition:offset of a produced record.
 func externalID(r *kgo.Record) string {
-	return strconv.Itoa(int(r.Partition)) + ":" + strconv.FormatInt(r.Offset, 10)
+	id := strconv.AppendInt(make([]byte, 0, 32), int64(r.Partition), 10)
+	return string(strconv.AppendInt(append(id, ':'), r.Offset, 10))
 }

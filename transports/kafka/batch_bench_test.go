@@ -31,9 +31,14 @@ func BenchmarkBatch(b *testing.B) {
 		for b.Loop() {
 			records := make([]*kgo.Record, size)
 			for i, d := range ds {
-				headers := make([]kgo.RecordHeader, 5) // as many as the transport writes
-				for i := range headers {
-					headers[i] = kgo.RecordHeader{Key: "outbox-message-id", Value: []byte(d.MessageID)}
+				headers := append(make([]kgo.RecordHeader, 0, 5), // those of the transport
+					kgo.RecordHeader{Key: "content-type", Value: []byte("application/json")},
+					kgo.RecordHeader{Key: kafka.HeaderMessageID, Value: []byte(d.MessageID)},
+					kgo.RecordHeader{Key: kafka.HeaderTenant, Value: []byte(d.TenantID)},
+					kgo.RecordHeader{Key: kafka.HeaderType, Value: []byte(d.Type)},
+				)
+				for name, value := range d.Headers {
+					headers = append(headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 				}
 				records[i] = &kgo.Record{
 					Topic: d.Topic, Key: []byte(d.TenantID), Value: d.Payload, Headers: headers,

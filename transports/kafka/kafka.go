@@ -15,7 +15,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -135,7 +134,7 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	if err := ctx.Err(); err != nil {
 		return "", err
 	}
-	record, err := t.record(d)
+	record, err := t.record(&d, newBlock(1))
 	if err != nil {
 		return "", err
 	}
@@ -192,61 +191,4 @@ func (t *Transport) produce(ctx context.Context, record *kgo.Record, share int64
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-func (t *Transport) record(d outbox.Delivery) (*kgo.Record, error) {
-	w, err := wire.Encode(t.cfg.Format, d)
-	if err != nil {
-		return nil, err
-	}
-	topic := t.cfg.Topic(d)
-	if strings.HasPrefix(topic, internalPrefix) {
-		return nil, rejected("bad_topic")
-	}
-	if !topicName(topic) {
-		return nil, operators("INVALID_TOPIC_EXCEPTION") // the code that the broker would return
-	}
-	r := &kgo.Record{Topic: topic, Key: t.cfg.Key(d), Value: w.Body}
-	r.Headers = make([]kgo.RecordHeader, 0, 4+len(d.Headers)+len(w.Attributes))
-	add := func(name, value string) {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
-	}
-	own := [...][2]string{
-		{HeaderMessageID, d.MessageID}, {HeaderType, d.Type}, {HeaderTenant, d.TenantID},
-		{"content-type", w.ContentType},
-	}
-	for _, header := range own {
-		if header[1] != "" {
-			add(header[0], header[1])
-		}
-	}
-	for name, value := range w.Attributes {
-		add(attributePrefix+name, value)
-	}
-	set := r.Headers // these take precedence over the message's
-	for name, value := range d.Headers {
-		if !slices.ContainsFunc(set, func(h kgo.RecordHeader) bool { return h.Key == name }) {
-			add(name, value)
-		}
-	}
-	slices.SortFunc(r.Headers, byKey) // so that every attempt sends the same bytes
-	return r, nil
-}
-
-func byKey(a, b kgo.RecordHeader) int { return strings.Compare(a.Key, b.Key) }
-
-// internalPrefix is the prefix of Kafka's internal topics.
-const internalPrefix = "__"
-
-// maxTopic is Kafka's limit for the length of a topic name, in bytes.
-const maxTopic = 249
-
-// topicName reports whether name is a valid topic name in Kafka.
-func topicName(name string) bool {
-	legal := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' ||
-			strings.ContainsRune("._-", r)
-	}
-	return name != "" && name != "." && name != ".." && len(name) <= maxTopic &&
-		strings.IndexFunc(name, func(r rune) bool { return !legal(r) }) < 0
 }

@@ -39,6 +39,14 @@ func BenchmarkBatch(b *testing.B) {
 			for _, d := range ds {
 				m := &client.Msg{Subject: nats.Subject(d), Data: d.Payload, Header: client.Header{}}
 				m.Header.Set(jetstream.MsgIDHeader, d.ProviderKey)
+				// The same message as that of the transport: the server reads and stores each header.
+				m.Header.Set(nats.HeaderMessageID, d.MessageID)
+				m.Header.Set(nats.HeaderType, d.Type)
+				m.Header.Set(nats.HeaderTenant, d.TenantID)
+				m.Header.Set("Content-Type", "application/json")
+				for name, value := range d.Headers {
+					m.Header.Set(name, value)
+				}
 				_, err := js.PublishMsgAsync(m)
 				require.NoError(b, err)
 			}

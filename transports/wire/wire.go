@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/jsoncheck"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -148,7 +149,7 @@ func dataOf(d outbox.Delivery) (json.RawMessage, error) {
 	if len(d.Payload) == 0 {
 		return json.RawMessage("null"), nil
 	}
-	if !json.Valid(d.Payload) {
+	if !jsoncheck.Valid(d.Payload) {
 		return nil, badPayload()
 	}
 	return d.Payload, nil

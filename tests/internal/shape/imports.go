@@ -83,8 +83,8 @@ var arrows = []arrow{
 			return ok && slices.Contains(shared, name)
 		},
 		trees:   []string{module + "/policy", "gorm.io/gorm"},
-		exactly: []string{module, "github.com/stretchr/testify/require"},
-		only:    "the standard library, gorm.io/gorm, the root package and policy",
+		exactly: []string{module, module + "/internal/jsoncheck", "github.com/stretchr/testify/require"},
+		only:    "the standard library, gorm.io/gorm, the root package, policy and internal/jsoncheck",
 	},
 }
 
