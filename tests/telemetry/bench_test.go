@@ -91,7 +91,7 @@ func benchDrain(b *testing.B, plugin outbox.Plugin, transport outbox.TransportFu
 	db := rig.OpenGorm(b, rig.Postgres(b), gorm.Config{})
 	require.NoError(b, db.Use(plugin))
 	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		Transports: rig.Only(transport), BatchSize: 1000,
+		Transports: rig.Only(transport), BatchSize: 1000, Timeout: time.Second,
 	})
 	require.NoError(b, err)
 	messages := make([]outbox.Message, backlog)

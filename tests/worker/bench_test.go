@@ -300,3 +300,29 @@ func BenchmarkDrainBesideAPurge(b *testing.B) {
 		b.StartTimer()
 	}
 }
+
+// BenchmarkSlowProvider delivers 1,000 messages through 5 connections to a provider that takes 20 ms
+// for each call, one by one and in batches.
+func BenchmarkSlowProvider(b *testing.B) {
+	c := durable(b)
+	for _, size := range []int{1, 100} {
+		b.Run(fmt.Sprint("size=", size), func(b *testing.B) {
+			r := rig.NewOn(b, c, outbox.Plugin{})
+			topic := batched(b, outbox.BatchConfig{Size: size},
+				func(_ context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+					<-time.After(20 * time.Millisecond)
+					return make([]outbox.BatchResult, len(ds)), nil
+				})
+			if topic.Concurrency = 5; size == 1 {
+				topic.Transport = outbox.TransportFunc(topic.Transport.Send)
+			}
+			p := r.Processor(r.Open(), outbox.ProcessorConfig{Topics: orders(topic)})
+			for b.Loop() {
+				b.StopTimer()
+				r.Enqueue(1000, outbox.Message{})
+				b.StartTimer()
+				require.Equal(b, 1000, p.ProcessAll(b.Context()).Sent)
+			}
+		})
+	}
+}

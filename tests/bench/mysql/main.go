@@ -1,5 +1,5 @@
-// Command mysql measures how fast the outbox drains on MariaDB, beside a hand-written client on the
-// same server.
+// Command mysql measures how fast the outbox drains on MariaDB or MySQL, beside a hand-written
+// client on the same server.
 //
 //	go run ./mysql -n 100000 -runs 5
 //
@@ -62,7 +62,7 @@ func (l library) fill(ctx context.Context, payloads []string) error {
 
 func (l library) drain(ctx context.Context, handle func(payload []byte)) error {
 	p, err := outbox.NewProcessor(l.db, outbox.ProcessorConfig{
-		BatchSize: 1000,
+		BatchSize: 1000, Timeout: time.Second,
 		Transports: map[string]outbox.Transport{"orders": outbox.TransportFunc(
 			func(_ context.Context, d outbox.Delivery) (string, error) {
 				handle(d.Payload)
@@ -115,19 +115,24 @@ func main() {
 	n := flag.Int("n", 100_000, "`messages` in a drain")
 	runs := flag.Int("runs", 5, "`repetitions`, of which the median counts")
 	walks := flag.Bool("walks", false, "compare ordered and fair drains with the plain one")
+	onMySQL := flag.Bool("mysql", false, "measure MySQL instead of MariaDB")
 	flag.Parse()
+	product := mysqltest.MariaDB
+	if *onMySQL {
+		product = mysqltest.MySQL
+	}
 	contestants := againstRaw
 	if *walks {
 		contestants = againstPlain
 	}
-	if err := run(context.Background(), contestants, *n, *runs); err != nil {
+	if err := run(context.Background(), product, contestants, *n, *runs); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, contestants []contestant, n, runs int) error {
-	server, err := mysqltest.Start(mysqltest.MariaDB, true, "--innodb-buffer-pool-size=512M", "--innodb-log-file-size=1G")
+func run(ctx context.Context, product mysqltest.Product, contestants []contestant, n, runs int) error {
+	server, err := mysqltest.Start(product, true, "--innodb-buffer-pool-size=512M", "--innodb-log-file-size=1G")
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ var outboxes = []Definition{
 	{
 		Name:  "outbox-order-10000",
 		About: "BatchSize 1000, and an ordering key out of 10,000 on every message",
-		Cases: []string{"C1"}, Open: outboxConfig{batchSize: 1000, ordered: 10_000}.open,
+		Cases: []string{"C1", "X"}, Open: outboxConfig{batchSize: 1000, ordered: 10_000}.open,
 	},
 	{
 		Name: "outbox-fair-1", About: "BatchSize 1000, Plugin{Fair: true} and 1 tenant",
