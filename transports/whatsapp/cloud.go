@@ -8,10 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
@@ -101,8 +99,8 @@ func (c cloud) exchange(
 	if ctx.Err() != nil {
 		return nil, unasked(ctx)
 	}
-	var sent progress
-	request, err := c.request(httptrace.WithClientTrace(ctx, sent.trace()), credentials, ms)
+	var sent provider.Progress
+	request, err := c.request(sent.Watch(ctx), credentials, ms)
 	if err != nil { // unexpected: credentials and message are already validated
 		return nil, &policy.Failure{
 			Category: policy.CategoryRejected, Code: "request",
@@ -111,7 +109,7 @@ func (c cloud) exchange(
 	}
 	response, err := c.Client.Do(request)
 	if err != nil {
-		return nil, noAnswer(ctx, err, sent.unknown())
+		return nil, noAnswer(ctx, err, sent.Unknown())
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, provider.MaxAnswer))
@@ -158,21 +156,6 @@ func (c cloud) request(
 	}
 	return request, nil
 }
-
-// progress records how far a request got. The client reports it from its own goroutines.
-type progress struct{ began, wrote atomic.Bool }
-
-func (p *progress) trace() *httptrace.ClientTrace {
-	return &httptrace.ClientTrace{
-		GetConn:      func(string) { p.began.Store(true) },
-		WroteHeaders: func() { p.wrote.Store(true) },
-	}
-}
-
-// unknown reports whether the provider may have received the message. Headers are written before
-// the body, so a request without written headers has not sent the message. A client that reports no
-// progress proves nothing.
-func (p *progress) unknown() bool { return p.wrote.Load() || !p.began.Load() }
 
 // noAnswer returns the failure of a request without a response. It keeps the cause only if the
 // provider could not be reached. Other errors of a client may contain private data.

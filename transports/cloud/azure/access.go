@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // access is the address of an entity with the credentials for it.
@@ -41,6 +42,8 @@ func accessOf(cfg Config) (access, error) {
 		return a, errors.New("set either ConnectionString, or Namespace and Token")
 	case cfg.Token == nil && (a.keyName == "" || a.key == ""):
 		return a, errors.New("ConnectionString needs SharedAccessKeyName and SharedAccessKey")
+	case strings.EqualFold(parts["usedevelopmentemulator"], "true"):
+		return a, errors.New("UseDevelopmentEmulator is not supported: the transport needs HTTPS")
 	case !hostName.MatchString(host):
 		return a, errors.New("the Namespace or Endpoint must be like shop.servicebus.windows.net")
 	case !entityName.MatchString(entity):
@@ -69,7 +72,8 @@ func (a access) authorization(ctx context.Context) (string, error) {
 		return a.signature(time.Now().Add(signatureLife)), nil
 	}
 	token, err := a.token(ctx)
-	if token = strings.TrimSpace(token); err != nil || token == "" {
+	token = strings.TrimSpace(token)
+	if err != nil || token == "" || strings.ContainsFunc(token, unicode.IsControl) {
 		return "", unauthorized("no_token") // the error may quote a secret
 	}
 	return "Bearer " + token, nil

@@ -5,7 +5,8 @@
 //
 // The provider key of a message is its MessageId, so an entity with duplicate detection drops a
 // repeat within its window. The ordering key is its SessionId. An entity with sessions keeps that
-// order, and refuses messages without an ordering key.
+// order, and refuses messages without an ordering key. A key that is not 1 to 128 visible ASCII
+// characters is replaced by its SHA-256 in hex.
 //
 // A partitioned entity with sessions or duplicate detection refuses batches of different messages.
 // Use the Transport without Batch there.
@@ -151,9 +152,10 @@ func (t *Transport) send(ctx context.Context, entries []entry) error {
 	if err != nil {
 		return err
 	}
-	response, err := t.client.Do(request)
+	var sent provider.Progress
+	response, err := t.client.Do(request.WithContext(sent.Watch(ctx)))
 	if err != nil {
-		return unanswered(ctx, err)
+		return unanswered(ctx, err, sent.Unknown())
 	}
 	defer func() { _ = response.Body.Close() }()
 	_, _ = io.CopyN(io.Discard, response.Body, provider.MaxAnswer) // keeps the connection

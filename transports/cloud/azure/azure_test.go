@@ -203,3 +203,20 @@ func TestNewRefusesWhatCannotWork(t *testing.T) {
 		require.NotContains(t, err.Error(), key)
 	}
 }
+
+func TestTheOutcomeOfWhatWasNeverSentIsKnown(t *testing.T) {
+	badToken, s := open(t, func(context.Context) (string, error) { return "a\nb", nil })
+	connection := "Endpoint=sb://" + s.Listener.Addr().String() + keyParts
+	untrusted, err := New(Config{ConnectionString: connection, Entity: "orders"})
+	require.NoError(t, err)
+	for _, transport := range []*Transport{badToken, untrusted} {
+		_, err := transport.Send(t.Context(), order)
+		f, ok := policy.AsFailure(err)
+		require.True(t, ok)
+		require.False(t, f.OutcomeUnknown)
+	}
+	require.Empty(t, s.keys())
+
+	_, err = New(Config{ConnectionString: connection + ";UseDevelopmentEmulator=true", Entity: "orders"})
+	require.ErrorIs(t, err, outbox.ErrInvalid)
+}

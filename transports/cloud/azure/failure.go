@@ -2,8 +2,6 @@ package azure
 
 import (
 	"context"
-	"errors"
-	"net"
 	"net/http"
 	"strconv"
 	"time"
@@ -50,15 +48,13 @@ func unauthorized(code string) error {
 }
 
 // unanswered returns the failure of a request without a response.
-func unanswered(ctx context.Context, err error) error {
+func unanswered(ctx context.Context, err error, unknown bool) error {
 	if ctx.Err() != nil {
 		return &policy.Failure{
 			Category: policy.CategoryTimeout, Code: "timeout", OutcomeUnknown: true, Err: ctx.Err(),
 		}
 	}
-	var step *net.OpError
 	return &policy.Failure{
-		Category: policy.CategoryNetwork, Code: policy.FailureOf(err).Code,
-		OutcomeUnknown: !errors.As(err, &step) || step.Op != "dial",
+		Category: policy.CategoryNetwork, Code: policy.FailureOf(err).Code, OutcomeUnknown: unknown,
 	}
 }
