@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gorm-outbox/outbox"
 )
@@ -48,6 +49,11 @@ func parseFilter(q url.Values) (outbox.Filter, error) {
 	if len(q["id"]) > maxValues || len(q["status"]) > maxValues {
 		return outbox.Filter{}, refusal{
 			http.StatusBadRequest, "Select at most " + count(maxValues) + " messages by id.",
+		}
+	}
+	for name := range q {
+		if text := q.Get(name); !utf8.ValidString(text) || strings.Contains(text, "\x00") {
+			return outbox.Filter{}, refusal{http.StatusBadRequest, "A filter must be valid text."}
 		}
 	}
 	f := outbox.Filter{

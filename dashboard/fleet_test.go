@@ -130,11 +130,13 @@ func TestAFleetRedrivesWhatWasCountedAtOneRate(t *testing.T) {
 func TestAFleetChangesNothingThatWasNotConfirmed(t *testing.T) {
 	f, eu, other := openFleet(t, everything)
 	for name, change := range map[string]url.Values{
-		"a lower sum":       {"count": {"3"}},
-		"a sum not typed":   {"count": {"1200"}, "count:EU": {"600"}, "count:" + shard: {"600"}},
-		"no count for each": {"count:EU": nil, "count:" + shard: nil},
-		"an id":             {"id": {"1"}},
-		"a negative rate":   {"rate": {"-1"}},
+		"a lower sum":              {"count": {"3"}},
+		"a sum not typed":          {"count": {"1200"}, "count:EU": {"600"}, "count:" + shard: {"600"}},
+		"no count for each":        {"count:EU": nil, "count:" + shard: nil},
+		"no time for one":          {"until:EU": nil},
+		"a tenant that is no text": {"tenant": {"\xff"}},
+		"an id":                    {"id": {"1"}},
+		"a negative rate":          {"rate": {"-1"}},
 	} {
 		form := hiddenFields(get(t, f, "/redrive"))
 		for field, values := range change {

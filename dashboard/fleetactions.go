@@ -117,6 +117,11 @@ func (f *Fleet) divideForm(r *http.Request, verb Verb) (map[*Handler]url.Values,
 	if left != 0 {
 		return nil, errIncomplete
 	}
+	for _, form := range forms { // before any database is changed
+		if _, _, err := confirmed(verb, form); err != nil {
+			return nil, err
+		}
+	}
 	return forms, nil
 }
 

@@ -47,6 +47,9 @@ func (c *call) onEach(ctx context.Context, act func(context.Context) error) erro
 // such as the schema. A malformed DSN is found before any database is changed.
 func (c *call) names() (names []string, err error) {
 	for i, dsn := range c.dsns {
+		if slices.Contains(c.dsns[:i], dsn) {
+			return nil, usageError("the same --dsn is given twice")
+		}
 		c.dsn = dsn
 		source, err := c.source()
 		if err != nil {

@@ -50,6 +50,7 @@ func TestSeveralDatabases(t *testing.T) {
 	require.Equal(t, "outbox explain: there is no record 3; there is no record 4\n", r.stderr)
 	require.NoError(t, parts{{err: nothingError("no 1")}, {err: nothingError("no 2")}}.err())
 	require.Contains(t, run(exitUsage, "sql").stderr, "only one --dsn")
+	require.Contains(t, run(exitUsage, "stats", shards[0], shards[1]).stderr, "twice")
 	run(exitOK, "pause", "--topic", "email")
 	out = run(exitOK, "lanes", "--json").stdout
 	require.Regexp(t, `(?s)"reason": "paused".*"reason": "paused"`, out)
