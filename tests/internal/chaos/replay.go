@@ -167,7 +167,8 @@ func (c *checker) checkOutcome(claim *claim) {
 	case d == nil:
 		fits = w.Code == "still_running"
 	case w.Category == "timeout" || w.Category == "outcome_unknown": // a transport that took too long may end otherwise
-		late := w.Category == "timeout" || d.Ended.Sub(claim.At) >= c.Timeout
+		late := w.Category == "timeout" || d.Ended.Sub(claim.At) >= c.Timeout ||
+			w.Code == "timeout" && w.At.Sub(claim.At) >= c.Timeout // stopped before its transport returned
 		fits = w.Status != outbox.StatusRejected && (late || d.Outcome != Rejected && d.Outcome != Refused)
 	default:
 		fits = w.Category == categories[d.Outcome] && (w.Status == outbox.StatusRejected) == (d.Outcome == Rejected)
