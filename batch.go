@@ -24,7 +24,12 @@ type BatchConfig struct {
 	Wait time.Duration
 	// Group, if set, returns what the messages of one call must have in common, such as the tenant
 	// if each has its own credentials. It must return quickly. Nil: any messages share a call.
+	// With AtMostOnce, nothing is claimed ahead, so calls are small if there are many groups.
 	Group func(Delivery) string
+	// Keyed means that the provider knows a repeat only by the [BatchKey] of its call. A call whose
+	// answer was lost is then repeated whole, even beyond the BatchSize. Where that is impossible,
+	// messages are sent one by one: with ordering keys, Plugin.Fair, PerTenant or a Rate.
+	Keyed bool
 }
 
 // BatchResult is the result of one message of a batch, as [Transport] returns it for one message.
@@ -48,12 +53,9 @@ type BatchFunc func(ctx context.Context, ds []Delivery) ([]BatchResult, error)
 // call at once, and has half of the Timeout.
 //
 // If the call fails permanently, nobody knows which message is at fault. Batch then repeats it with
-// each half of the messages, until only those at fault have failed. If it returns a wrong number of
-// results, none of the messages counts as sent.
-//
-// Messages whose call failed are due again at the same time, so that the next one contains the same
-// messages in the same order. For providers that take one idempotency key for each call, [BatchKey]
-// then returns the same key.
+// each half of the messages, until only those at fault have failed. These calls share the Timeout,
+// and what is left at its end is retried. If send returns a wrong number of results, none of the
+// messages counts as sent.
 //
 // Pass the transport to the processor itself. Within another one, such as [Limit] or [Mux], it
 // sends one message at a time. Batch returns [ErrInvalid] if cfg is not valid or send is nil.
@@ -72,10 +74,10 @@ func Batch(cfg BatchConfig, send BatchFunc) (Transport, error) {
 // BatchKey returns the idempotency key for a call with these messages, of at most 256 visible ASCII
 // characters. For one message, it is its ProviderKey.
 //
-// After a lost answer or the death of a worker, the next call contains the same messages, and its
-// key is the same. There are exceptions, in which the provider may deliver messages twice: one of
-// them has expired, was cancelled, deferred, redriven or revised, or has no attempts left; Size was
-// changed; two processes claimed them at once; or they have ordering keys.
+// With [BatchConfig].Keyed, the call after a lost answer or the death of a worker has the same key.
+// There are exceptions, in which the provider may deliver messages twice: one of them has ended, or
+// was held, deferred, redriven or revised; the settings were changed; two processes claimed them at
+// once; or the worker died with more messages than the next claim takes.
 func BatchKey(ds []Delivery) string {
 	if len(ds) == 1 {
 		return ds[0].ProviderKey
@@ -118,10 +120,9 @@ func (b *batched) call(ctx context.Context, ds []Delivery) []worker.Result {
 		}
 	}
 	f, _ := policy.AsFailure(err)
-	if policy.Classify(err) == policy.Permanent && !f.OutcomeUnknown && len(ds) > 1 &&
-		ctx.Err() == nil {
+	if policy.Classify(err) == policy.Permanent && !f.OutcomeUnknown && len(ds) > 1 {
 		half := len(ds) / 2
-		return append(b.call(ctx, ds[:half]), b.call(ctx, ds[half:])...)
+		return append(b.callInTime(ctx, ds[:half]), b.callInTime(ctx, ds[half:])...)
 	}
 	results := make([]worker.Result, len(ds))
 	for i := range results {
@@ -134,13 +135,29 @@ func (b *batched) call(ctx context.Context, ds []Delivery) []worker.Result {
 	return results
 }
 
+// errNotStarted is the result of messages for whose call no time was left.
+var errNotStarted = &policy.Failure{Category: policy.CategoryTimeout, Code: "not_started"}
+
+// callInTime is call, unless ctx has ended.
+func (b *batched) callInTime(ctx context.Context, ds []Delivery) []worker.Result {
+	if ctx.Err() == nil {
+		return b.call(ctx, ds)
+	}
+	results := make([]worker.Result, len(ds))
+	for i := range results {
+		results[i] = worker.Result{Err: errNotStarted, Shared: ds[0].ID}
+	}
+	return results
+}
+
 // batch returns how the transport takes several messages, for the worker.
-func (t TopicConfig) batch() worker.Batch {
+func (t TopicConfig) batch(fair bool) worker.Batch {
 	b, ok := t.Transport.(*batched)
-	if !ok {
+	divides := fair || t.PerTenant > 0 || t.Rate.PerSecond > 0
+	if !ok || b.cfg.Keyed && divides {
 		return worker.Batch{}
 	}
-	batch := worker.Batch{Size: b.cfg.Size, Wait: b.cfg.Wait}
+	batch := worker.Batch{Size: b.cfg.Size, Wait: b.cfg.Wait, Keyed: b.cfg.Keyed}
 	if b.cfg.Group != nil {
 		batch.Group = func(c *store.Claim) (group string) {
 			defer func() {

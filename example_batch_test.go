@@ -48,7 +48,7 @@ func ExampleBatch() {
 		return err
 	})
 
-	transport, err := outbox.Batch(outbox.BatchConfig{Size: 10}, sendToQueue)
+	transport, err := outbox.Batch(outbox.BatchConfig{Size: 10, Keyed: true}, sendToQueue)
 	if err != nil {
 		panic(err)
 	}

@@ -15,31 +15,6 @@ import (
 // all that are due. Each claim is divided into batches, and a batch is one unit in the queue. Its
 // messages have their own outcomes, which are written in one statement.
 
-// lot identifies the messages of a claim that can be in one batch.
-//
-// After a call without an answer, its messages must come together again, because the provider may
-// know the batch by one key. They are claimed together, as they are due at the same time; see
-// retryTogether. If the worker died, their leases end at the same time. UnknownSince is the time of
-// the claim in which they were together, and no message of another claim has the same.
-type lot struct {
-	held  bool   // not to be sent now
-	token string // of the claim
-	group string
-	since int64 // UnknownSince; zero: no earlier attempt counts
-	due   int64 // zero: it does not matter
-}
-
-func lotOf(c *claim) lot {
-	l := lot{token: c.Token, group: c.group, held: c.blocked || c.wait > 0}
-	if !c.UnknownSince.IsZero() {
-		l.since = c.UnknownSince.UnixMicro()
-		if !c.Reclaimed {
-			l.due = c.DueAt.UnixMicro()
-		}
-	}
-	return l
-}
-
 // bundle divides claims into batches, in their order.
 func (p *pool) bundle(claims []*claim) (batches [][]*claim) {
 	open := map[lot]*[]*claim{} // the batch that the next message of a lot joins
@@ -66,10 +41,8 @@ func (p *pool) bundle(claims []*claim) (batches [][]*claim) {
 
 // submitBatches is submit for a pool with batches.
 func (l *pipeline) submitBatches(claims []*claim) {
-	if group := l.pool.calls.Group; group != nil {
-		for _, c := range claims {
-			c.group = group(c.Claim)
-		}
+	for _, c := range claims {
+		c.group = l.pool.calls.groupOf(c)
 	}
 	heads := slices.DeleteFunc(slices.Clone(claims), func(c *claim) bool { return c.follows })
 	batches := l.pool.bundle(heads)

@@ -11,7 +11,9 @@ func (c *claimer) run(ctx context.Context) {
 	c.ahead = true
 	backlog := make(chan struct{}, 1) // signals that there may be more records
 	defer c.startLookBack(ctx)()
-	defer c.startOthers(ctx, c.shared.cfg.Claimers-1, backlog)()
+	if !c.pool.calls.Keyed { // parallel claims would divide the messages of a call among them
+		defer c.startOthers(ctx, c.shared.cfg.Claimers-1, backlog)()
+	}
 	failures := 0
 	wait := c.shared.cfg.PollInterval
 	for n := c.pipeline.awaitCapacity(ctx); n > 0; n = c.pipeline.awaitCapacity(ctx) {

@@ -143,7 +143,7 @@ func (w *chaosWork) transport() (outbox.Transport, error) {
 	if w.cfg.PerCall == 0 {
 		return w, nil
 	}
-	return outbox.Batch(outbox.BatchConfig{Size: w.cfg.PerCall, Group: alone}, w.sendBatch)
+	return outbox.Batch(outbox.BatchConfig{Size: w.cfg.PerCall, Group: alone, Keyed: !w.cfg.Rounds}, w.sendBatch)
 }
 
 // alone returns the same for all messages except those that would take their neighbours' time.

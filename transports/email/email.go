@@ -123,7 +123,7 @@ func New(cfg Config) (outbox.Transport, error) {
 		open: cfg.Open, maxAttachments: cmp.Or(cfg.MaxAttachments, DefaultMaxAttachments),
 	}
 	if _, ok := cfg.Sender.(BatchSender); ok {
-		return outbox.Batch(outbox.BatchConfig{Size: maxBatch}, t.sendBatch)
+		return outbox.Batch(outbox.BatchConfig{Size: maxBatch, Keyed: true}, t.sendBatch)
 	}
 	return t, nil
 }

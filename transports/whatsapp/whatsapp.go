@@ -67,7 +67,8 @@ func New(cfg Config) (outbox.Transport, error) {
 	t := transport{cfg}
 	if _, ok := cfg.Sender.(queue); ok {
 		return outbox.Batch(outbox.BatchConfig{
-			Size: maxBatch, Group: func(d outbox.Delivery) string { return d.TenantID },
+			Size: maxBatch, Keyed: true,
+			Group: func(d outbox.Delivery) string { return d.TenantID },
 		}, t.sendBatch)
 	}
 	return t, nil

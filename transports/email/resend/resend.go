@@ -7,7 +7,9 @@
 //
 // # Duplicates
 //
-// If several e-mails without attachments are due, up to 100 share a request; see [outbox.Batch].
+// If several e-mails without attachments are due, up to 100 share a request, unless a Rate or
+// another setting that [outbox.BatchConfig].Keyed names is in the way.
+//
 // Every attempt at the same e-mails sends the same body and the same Idempotency-Key, so Resend
 // recognises a repeat and sends nothing. [outbox.BatchKey] says when that is not possible.
 //

@@ -1,0 +1,34 @@
+package worker
+
+import "github.com/gorm-outbox/outbox/policy"
+
+// logReclaimed logs one line for each worker whose leases have expired. The line explains why a
+// message has a second attempt but no failed first one.
+func (cfg *Config) logReclaimed(topic string, claims []*claim) {
+	var left map[string]int // number of messages by last owner
+	for _, f := range claims {
+		if f.Reclaimed {
+			if left == nil {
+				left = map[string]int{}
+			}
+			left[f.LastOwner]++
+		}
+	}
+	for owner, messages := range left {
+		cfg.Logger.Warn(
+			"outbox: leases expired, their worker died or was too slow; delivering again",
+			"table", cfg.Table, "topic", topic, "owner", owner, "messages", messages)
+	}
+}
+
+func (cfg *Config) logClosed(f *claim) {
+	why := "it has no attempt left"
+	switch {
+	case f.Closed == policy.StatusExpired:
+		why = "its ExpiresAt has passed"
+	case f.Reclaimed && f.atMostOnce:
+		why = "its worker never reported back, and it must not be delivered twice"
+	}
+	cfg.Logger.Error("outbox: message "+string(f.Closed)+": "+why, "table", cfg.Table, "id", f.ID,
+		"topic", f.Topic, "type", f.Type, "attempts", f.Attempt)
+}
