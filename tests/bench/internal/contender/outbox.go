@@ -16,7 +16,7 @@ import (
 var outboxes = []Definition{
 	{
 		Name:  "outbox",
-		About: "this library with its defaults: BatchSize 100, Concurrency 20, PollInterval 1 s",
+		About: "this library with its defaults: Concurrency 20, PollInterval 1 s",
 		Cases: []string{"A", "B", "C1", "E", "G"}, Open: outboxConfig{}.open,
 	},
 	{

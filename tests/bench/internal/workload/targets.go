@@ -20,11 +20,11 @@ func Targets() []report.Target {
 	return slices.Concat([]report.Target{
 		{
 			Name: "A8: tx/s with a message ÷ without", Top: rate("A8", "outbox"), Bottom: rate("A8", "no-outbox-gorm"),
-			Floor: 0.65, Aim: 0.75,
+			Floor: 0.65, Aim: 0.78,
 		},
 		{
 			Name: "A32: tx/s with a message ÷ without", Top: rate("A32", "outbox"),
-			Bottom: rate("A32", "no-outbox-gorm"), Floor: 0.52, Aim: 0.65,
+			Bottom: rate("A32", "no-outbox-gorm"), Floor: 0.52, Aim: 0.75,
 		},
 		{
 			Name: "A8: wake-up on ÷ off", Top: rate("A8", "outbox-wake"), Bottom: rate("A8", "outbox"), Floor: 0.92,
@@ -48,7 +48,7 @@ func Targets() []report.Target {
 		{Name: "C2: ÷ raw-lease with as many", Top: rate("C2", ours), Bottom: rate("C2", raw), Floor: 0.65, Aim: 0.9},
 		{Name: "C4: ÷ raw-lease with as many", Top: rate("C4", ours), Bottom: rate("C4", raw), Floor: 0.65, Aim: 0.9},
 		{Name: "D20ms: ÷ the ideal 5,000/s", Top: rate("D20ms", ours), Scale: 1.0 / 5000, Floor: 0.95, Aim: 0.98},
-		{Name: "D1ms: ÷ raw-lease", Top: rate("D1ms", ours), Bottom: rate("D1ms", raw), Floor: 0.55, Aim: 0.8},
+		{Name: "D1ms: ÷ raw-lease", Top: rate("D1ms", ours), Bottom: rate("D1ms", raw), Floor: 0.55, Aim: 0.95},
 		{Name: "E, wake-up on: p50 in ms", Top: ref("E", "outbox-wake", P50), AtMost: true, Floor: 2, Aim: 1},
 		{Name: "E, wake-up on: p99 in ms", Top: ref("E", "outbox-wake", P99), AtMost: true, Floor: 10, Aim: 4},
 		{Name: "E, wake-up on: worst in ms", Top: ref("E", "outbox-wake", Worst), AtMost: true, Floor: 50, Aim: 25},
@@ -68,11 +68,7 @@ func Targets() []report.Target {
 			Name: "C1: client CPU ÷ raw-lease's", Top: ref("C1", ours, ClientCPU), Bottom: ref("C1", raw, ClientCPU),
 			AtMost: true, Floor: 4, Aim: 2,
 		},
-		{
-			Name: "C1: sent records deleted ÷ kept", Top: rate("C1", "outbox-delete"), Bottom: rate("C1", ours),
-			Floor: 1.2,
-		},
-	}, walkTargets)
+	}, walkTargets, deleteTargets)
 }
 
 // walkTargets compare the claims that walk over ordering keys or tenants with the plain one.
@@ -94,5 +90,21 @@ var walkTargets = []report.Target{
 		Name: "X with 10 ordering keys ÷ without", Top: ref("X", "outbox-order-10", First),
 		Bottom: ref("X", ours, First), Floor: 0.5,
 	},
+	{
+		Name: "X with 10,000 ordering keys ÷ without", Top: ref("X", "outbox-order-10000", First),
+		Bottom: ref("X", ours, First), Floor: 0.5,
+	},
 	{Name: "X fair: second round ÷ first", Top: ref("X", "outbox-fair-1", SecondFirst), Floor: 0.75},
+}
+
+// deleteTargets are those of an outbox that does not keep sent records.
+var deleteTargets = []report.Target{
+	{
+		Name: "C1: sent records deleted ÷ kept", Top: rate("C1", "outbox-delete"), Bottom: rate("C1", ours),
+		Floor: 1.2,
+	},
+	{
+		Name: "C1: sent records deleted ÷ raw-hot", Top: rate("C1", "outbox-delete"), Bottom: rate("C1", "raw-hot"),
+		Floor: 0.5, Aim: 0.75,
+	},
 }
