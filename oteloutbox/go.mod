@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/oteloutbox
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261224112058-9629da4c750d
+	github.com/gorm-outbox/outbox v0.0.0-20261225113706-ea119ea870be
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/metric v1.46.0
 	go.opentelemetry.io/otel/trace v1.46.0
