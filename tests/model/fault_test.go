@@ -55,9 +55,9 @@ var (
 
 // How the outbox's statements are told from each other.
 const (
-	inClaims    = "leased_until = CASE WHEN"
-	inWrites    = "coalesce(o.external,"
-	inDeletions = "(SELECT record_id, token FROM" // of what was sent: a write too
+	inClaims            = "leased_until = CASE WHEN"
+	inWrites            = "coalesce(o.external,"
+	inDeletions         = "(SELECT record_id, token FROM" // of what was sent: a write too
 	inPostgresDeletions = "AS o(record_id, token)"
 )
 
@@ -87,7 +87,7 @@ func (p *faultyPool) set(fault string, forget map[int64]bool) {
 func (p *faultyPool) around(query string, args []any, run func() error) error {
 	claim := strings.Contains(query, inClaims)
 	write := strings.Contains(query, inWrites) || strings.Contains(query, inDeletions) ||
- strings.Contains(query, inPostgresDeletions)
+		strings.Contains(query, inPostgresDeletions)
 	if write && p.forgets(args) {
 		return refusal(forgetful)
 	}
