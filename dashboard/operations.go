@@ -125,7 +125,8 @@ func (h *Handler) begin(verb Verb) func(r *http.Request) (string, any, error) {
 		}
 		action := on(verb, r.PostForm)
 		action.Verb = verb
-		h.audit(r, action, "operation", j.ID, "filter", filterQuery(r.PostForm).Encode(),
+		number := j.ID // once it runs, the job may be read only under the lock
+		h.audit(r, action, "operation", number, "filter", filterQuery(r.PostForm).Encode(),
 			"count", count, "rate", b.rate)
 		if background {
 			go func() {
@@ -135,8 +136,8 @@ func (h *Handler) begin(verb Verb) func(r *http.Request) (string, any, error) {
 		} else {
 			h.perform(ctx, b, j)
 		}
-		now, err := h.look(r, j.ID)
-		return "operations/" + strconv.FormatInt(j.ID, 10), now, err
+		now, err := h.look(r, number)
+		return "operations/" + strconv.FormatInt(number, 10), now, err
 	}
 }
 
