@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/oteloutbox
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261225113706-ea119ea870be
+	github.com/gorm-outbox/outbox v0.0.0-20261225115906-dc8504aaf196
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/metric v1.46.0
 	go.opentelemetry.io/otel/trace v1.46.0

@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/pgwake
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261225113706-ea119ea870be
+	github.com/gorm-outbox/outbox v0.0.0-20261225115906-dc8504aaf196
 	github.com/jackc/pgx/v5 v5.10.0
 	gorm.io/gorm v1.31.2
 )
