@@ -129,9 +129,12 @@ func TestChaosFindsABrokenFence(t *testing.T) {
 			tx.Statement.SQL.WriteString(strings.Replace(statement, fence, "", 1))
 		}
 	}))
-	text := chaosFailure(t, db, outboxtest.NewRecorder(), nil)
+	// Fewer messages than the default have so few late results that kills can prevent them all.
+	fake := &guardedTB{TB: t}
+	inOtherGoroutine(func() { outboxtest.Chaos(fake, db, outboxtest.NewRecorder(), outboxtest.ChaosOptions{}) })
 	require.True(t, broken.Load())
-	require.Contains(t, text, "had the result of an attempt that no longer held the lease")
+	require.Len(t, fake.failures, 1)
+	require.Contains(t, fake.failures[0], "had the result of an attempt that no longer held the lease")
 }
 
 func TestChaosRefusesAnOutboxInUse(t *testing.T) {
