@@ -124,13 +124,12 @@ func (b *batched) call(ctx context.Context, ds []Delivery) []worker.Result {
 		half := len(ds) / 2
 		return append(b.callInTime(ctx, ds[:half]), b.callInTime(ctx, ds[half:])...)
 	}
+	if err != nil {
+		return failAll(ds, err)
+	}
 	results := make([]worker.Result, len(ds))
-	for i := range results {
-		if err != nil {
-			results[i] = worker.Result{Err: err, Shared: ds[0].ID}
-		} else {
-			results[i] = worker.Result{ExternalID: returned[i].ExternalID, Err: returned[i].Err}
-		}
+	for i, r := range returned {
+		results[i] = worker.Result{ExternalID: r.ExternalID, Err: r.Err}
 	}
 	return results
 }
@@ -143,9 +142,14 @@ func (b *batched) callInTime(ctx context.Context, ds []Delivery) []worker.Result
 	if ctx.Err() == nil {
 		return b.call(ctx, ds)
 	}
+	return failAll(ds, errNotStarted)
+}
+
+// failAll returns err as the result of each message, so that they are retried together.
+func failAll(ds []Delivery, err error) []worker.Result {
 	results := make([]worker.Result, len(ds))
 	for i := range results {
-		results[i] = worker.Result{Err: errNotStarted, Shared: ds[0].ID}
+		results[i] = worker.Result{Err: err, Shared: ds[0].ID}
 	}
 	return results
 }

@@ -130,11 +130,9 @@ func TestChaosFindsABrokenFence(t *testing.T) {
 		}
 	}))
 	// Fewer messages than the default have so few late results that kills can prevent them all.
-	fake := &guardedTB{TB: t}
-	inOtherGoroutine(func() { outboxtest.Chaos(fake, db, outboxtest.NewRecorder(), outboxtest.ChaosOptions{}) })
+	text := chaosFailureWith(t, db, outboxtest.NewRecorder(), outboxtest.ChaosOptions{})
 	require.True(t, broken.Load())
-	require.Len(t, fake.failures, 1)
-	require.Contains(t, fake.failures[0], "had the result of an attempt that no longer held the lease")
+	require.Contains(t, text, "had the result of an attempt that no longer held the lease")
 }
 
 func TestChaosRefusesAnOutboxInUse(t *testing.T) {
@@ -145,10 +143,12 @@ func TestChaosRefusesAnOutboxInUse(t *testing.T) {
 
 // chaosFailure returns the text with which Chaos fails.
 func chaosFailure(t *testing.T, db *gorm.DB, transport outbox.Transport, received func() []string) string {
+	return chaosFailureWith(t, db, transport, outboxtest.ChaosOptions{Messages: 20, Received: received})
+}
+
+func chaosFailureWith(t *testing.T, db *gorm.DB, transport outbox.Transport, o outboxtest.ChaosOptions) string {
 	fake := &guardedTB{TB: t}
-	inOtherGoroutine(func() {
-		outboxtest.Chaos(fake, db, transport, outboxtest.ChaosOptions{Messages: 20, Received: received})
-	})
+	inOtherGoroutine(func() { outboxtest.Chaos(fake, db, transport, o) })
 	require.Len(t, fake.failures, 1)
 	return fake.failures[0]
 }
