@@ -1,103 +1,119 @@
 package store
 
 import (
+	"bytes"
 	"database/sql"
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/gorm-outbox/outbox/policy"
 )
 
-// claimRow scans a row of a claim as the values that the driver returns. For other types,
-// database/sql would use reflection for each column.
+// claimRow scans the rows of a claim. Every column has a scanner, because database/sql would use
+// reflection for other types, or copy bytes once more.
 type claimRow struct {
-	values [17]any
-	into   []any   // pointers to the values, and to those of further columns
-	most   int64   // bytes of payloads, after which they are left unread; zero: no limit
-	read   int64   // bytes so far
-	block  []Claim // the next claims are allocated together
+	most  int64   // bytes of payloads, after which they are left unread; zero: no limit
+	read  int64   // bytes so far
+	row   Claim   // the present row
+	into  []any   // the scanners of its columns, and those of further columns
+	block []Claim // the next claims are allocated together
 }
 
 // scan reads a row. Further columns are scanned into others, which are the same for all rows.
 func (r *claimRow) scan(rows *sql.Rows, others ...any) (*Claim, error) {
 	if r.into == nil {
-		for i := range r.values {
-			r.into = append(r.into, &r.values[i])
-		}
-		r.into = append(r.into, others...)
+		r.into = append(r.columns(), others...)
 	}
-	if err := rows.Scan(r.into...); err != nil {
-		return &Claim{}, err
-	}
-	return r.claim()
-}
-
-// claim converts the values, in the order of the columns.
-func (r *claimRow) claim() (_ *Claim, wrong error) {
-	next := 0
-	column := func() any { next++; return r.values[next-1] }
-	text := func() string { return textOf(column()) }
-	number := func() int64 {
-		n, err := numberOf(column())
-		wrong = errors.Join(wrong, err)
-		return n
-	}
-	at := func() time.Time {
-		var t instant
-		wrong = errors.Join(wrong, t.Scan(column()))
-		return t.Time
-	}
-	c := r.next()
-	c.ID = number()
-	c.Closed = policy.Status(text())
-	c.TenantID = text()
-	c.Type = text()
-	c.Recipient = text()
-	r.payload(c, column())
-	c.Headers = decodeHeaders(textOf(column()))
-	c.MessageID = text()
-	c.IdempotencyKey = text()
-	c.Attempt = int(number())
-	c.MaxAttempts = int(number())
-	c.DueAt = at()
-	c.EnqueuedAt = at()
-	if left := column(); left != nil {
-		microseconds, err := numberOf(left)
-		wrong = errors.Join(wrong, err)
-		c.Expires = true
-		c.ExpiresIn = saturated(microseconds)
-	}
-	c.UnknownSince = at()
-	if owner := column(); owner != nil {
-		c.Reclaimed = true
-		c.LastOwner = textOf(owner)
-	}
-	c.OrderingKey = text()
-	return c, wrong
-}
-
-// next returns an empty claim. Blocks grow, because most statements return few rows.
-func (r *claimRow) next() *Claim {
-	if len(r.block) == cap(r.block) {
+	r.row = Claim{}
+	err := rows.Scan(r.into...)
+	if len(r.block) == cap(r.block) { // blocks grow, because most statements return few rows
 		r.block = make([]Claim, 0, min(2*cap(r.block)+1, 100))
 	}
-	r.block = r.block[:len(r.block)+1]
-	return &r.block[len(r.block)-1]
+	r.block = append(r.block, r.row)
+	return &r.block[len(r.block)-1], err
 }
 
-// payload sets the payload of a claim, unless it is too much. The first one is always read, so that
-// a claim can deliver any message.
-func (r *claimRow) payload(c *Claim, value any) {
-	payload := bytesOf(value)
+// columns returns the scanners in the order of the columns.
+func (r *claimRow) columns() []any {
+	c := &r.row
+	return []any{
+		intoNumber(&c.ID), intoText(&c.Closed), intoText(&c.TenantID), intoText(&c.Type),
+		intoText(&c.Recipient), scanner(r.payload), scanner(r.headers), intoText(&c.MessageID),
+		intoText(&c.IdempotencyKey), intoNumber(&c.Attempt), intoNumber(&c.MaxAttempts),
+		intoTime(&c.DueAt), intoTime(&c.EnqueuedAt), scanner(r.expiry), intoTime(&c.UnknownSince),
+		scanner(r.lastOwner), intoText(&c.OrderingKey),
+	}
+}
+
+// payload reads the payload, unless it is too much. The first one is always read, so that a claim
+// can deliver any message.
+func (r *claimRow) payload(v any) error {
+	c := &r.row
+	payload := bytesOf(v)
 	c.Size = len(payload)
 	c.Unread = r.most > 0 && r.read > 0 && r.read+int64(c.Size) > r.most
-	if !c.Unread {
-		c.Payload = payload
-		r.read += int64(c.Size)
+	if c.Unread {
+		return nil
+	}
+	if _, borrowed := v.([]byte); borrowed {
+		payload = bytes.Clone(payload)
+	}
+	c.Payload = payload
+	r.read += int64(c.Size)
+	return nil
+}
+
+func (r *claimRow) headers(v any) error {
+	r.row.Headers = decodeHeaders(textOf(v))
+	return nil
+}
+
+func (r *claimRow) expiry(v any) error {
+	microseconds, err := numberOf(v)
+	r.row.Expires = true
+	r.row.ExpiresIn = saturated(microseconds)
+	return err
+}
+
+func (r *claimRow) lastOwner(v any) error {
+	r.row.Reclaimed = true
+	r.row.LastOwner = textOf(v)
+	return nil
+}
+
+// scanner reads a value of a driver. It must not keep its bytes.
+type scanner func(v any) error
+
+// Scan implements sql.Scanner. It does nothing for NULL.
+func (s scanner) Scan(v any) error {
+	if v == nil {
+		return nil
+	}
+	return s(v)
+}
+
+func intoText[T ~string](field *T) scanner {
+	return func(v any) error {
+		*field = T(textOf(v))
+		return nil
+	}
+}
+
+func intoNumber[T int | int64](field *T) scanner {
+	return func(v any) error {
+		n, err := numberOf(v)
+		*field = T(n)
+		return err
+	}
+}
+
+func intoTime(field *time.Time) scanner {
+	return func(v any) error {
+		var t instant
+		err := t.Scan(v)
+		*field = t.Time
+		return err
 	}
 }
 
