@@ -136,18 +136,3 @@ func payloadList(rows []Row) string {
 	list.WriteByte(']')
 	return list.String()
 }
-
-// sentArrays returns the ids, the tokens and the external ids of outcomes.
-func sentArrays(outcomes []Outcome) (_, _, _ any) {
-	var ids, tokens, externals array
-	for _, o := range outcomes {
-		ids.number(o.ID)
-		tokens.text(o.Token)
-		if o.External == nil {
-			externals.null()
-		} else {
-			externals.text(*o.External)
-		}
-	}
-	return ids.param(), tokens.param(), externals.param()
-}

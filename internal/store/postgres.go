@@ -1,7 +1,6 @@
 package store
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -47,23 +46,6 @@ func (postgres) claim(
 	return scanClaims(db, r, statement, args...)
 }
 
-// record uses a simpler statement if all messages were just sent. It takes the server 5.9 instead
-// of 7.6 µs per record.
-func (p postgres) record(
-	s *Store, db *gorm.DB, statement query, outcomes []Outcome,
-) ([]int64, error) {
-	switch {
-	case statement == deleteSentSQL || statement == deleteSentUnlockedSQL:
-		ids, tokens, _ := sentArrays(outcomes)
-		return p.write(db, s.sql[statement], ids, tokens, ids)
-	case statement == recordSQL &&
-		!slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.justSent() }):
-		ids, tokens, externals := sentArrays(outcomes)
-		return p.write(db, s.sql[recordSentSQL], ids, tokens, externals, ids)
-	}
-	return p.returning.record(s, db, statement, outcomes)
-}
-
 func (postgres) queries() queries {
 	unlocked := strings.NewReplacer("{locked or not}", `
 	SELECT f.id FROM {table} AS f WHERE f.id = ANY(ARRAY(SELECT record_id FROM o)) FOR UPDATE SKIP LOCKED`)
@@ -98,9 +80,9 @@ func (postgres) queries() queries {
 		sizeSQL:               `WITH first AS (SELECT id FROM {table} LIMIT ?) SELECT count(*) FROM first`,
 		recordSQL:             waiting.Replace(lastError.Replace(postgresRecord)),
 		recordUnlockedSQL:     unlocked.Replace(lastError.Replace(postgresRecord)),
-		recordSentSQL:         postgresRecordSent,
-		deleteSentSQL:         postgresDeleteSent + `CAST(? AS bigint[])) RETURNING id`,
-		deleteSentUnlockedSQL: postgresDeleteSent + postgresUnlocked + `) RETURNING id`,
+		recordSentSQL:         postgresRecordSent + postgresAnyID,
+		deleteSentSQL:         postgresDeleteSent + postgresAnyID,
+		deleteSentUnlockedSQL: postgresDeleteSent + postgresAnyUnlocked,
 		statesSQL:             postgresStates,
 		clockSQL: `
 WITH c AS (SELECT {now} + (?) * interval '1 microsecond' AS at) SELECT at FROM c`,
@@ -177,76 +159,6 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST({tenant} AS
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key`
-
-// postgresHistory is the history of the record r with the outcome o. The JSON path keeps the last
-// eight entries. It also accepts any other JSON that somebody may have written.
-const postgresHistory = `jsonb_path_query_array(
-		coalesce(r.history, '[]') || jsonb_build_object('at', {now}, 'attempt', r.attempts, 'status', o.status,
-			'category', o.category, 'code', o.code, 'owner', r.lease_owner), '$[last - 7 to last]')`
-
-// postgresRecord writes the outcomes whose records still have their lease, and returns the ids of
-// these records. An outcome without a delay does not change the due time.
-const postgresRecord = `
-WITH o AS MATERIALIZED (
-	SELECT * FROM json_to_recordset(CAST(? AS json)) AS o(record_id bigint, token text, status text, refund integer,
-		uncounted integer, unsure integer, blocks integer, delay bigint, until bigint, category text, code text, error_text text,
-		external text)
-)
-UPDATE {table} AS r SET
-	status = o.status,
-	attempts = r.attempts - o.refund,
-	due_before_hold = CASE WHEN {postponed} THEN r.due_at ELSE r.due_before_hold END,
-	due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE greatest({now} + o.delay * interval '1 microsecond',
-		timestamptz 'epoch' + o.until * interval '1 microsecond') END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	last_error_category = CASE WHEN {keeps} THEN r.last_error_category ELSE o.category END,
-	last_error_code = CASE WHEN {keeps} THEN r.last_error_code ELSE o.code END,
-	last_error_text = CASE WHEN {keeps} THEN r.last_error_text ELSE o.error_text END,
-	history = CASE WHEN {no entry} THEN r.history ELSE ` + postgresHistory + ` END,
-	external_id = coalesce(o.external, r.external_id),
-	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
-	sent_at = CASE WHEN o.status = 'sent' THEN {now} END,
-	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN {now} END,
-	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
-	failing_since = {failing since},
-	updated_at = {now}
-FROM o
-WHERE r.id = ANY(ARRAY({locked or not})) AND r.id = o.record_id AND r.lease_token = o.token
-RETURNING id`
-
-// postgresRecordSent does the same as postgresRecord for messages that were just sent.
-const postgresRecordSent = `
-UPDATE {table} AS r SET
-	status = 'sent',
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	last_error_category = NULL,
-	last_error_code = NULL,
-	last_error_text = NULL,
-	history = CASE WHEN r.history IS NULL THEN NULL ELSE ` + postgresHistory + ` END,
-	external_id = coalesce(o.external, r.external_id),
-	sent_at = {now},
-	failing_since = NULL,
-	updated_at = {now}
-FROM (SELECT id AS record_id, token, external, 'sent' AS status, NULL AS category, NULL AS code
-	FROM unnest(CAST(? AS bigint[]), CAST(? AS text[]), CAST(? AS text[])) AS o(id, token, external)) AS o
-WHERE r.id = ANY(CAST(? AS bigint[])) AND r.id = o.record_id AND r.lease_token = o.token
-RETURNING id`
-
-// postgresDeleteSent deletes sent records, for outboxes that do not keep them. The array of their
-// ids completes it, or postgresUnlocked.
-const (
-	postgresDeleteSent = `
-DELETE FROM {table} AS r
-USING unnest(CAST(? AS bigint[]), CAST(? AS text[])) AS o(record_id, token)
-WHERE r.id = o.record_id AND r.lease_token = o.token AND r.id = ANY(`
-
-	postgresUnlocked = `ARRAY(
-	SELECT f.id FROM {table} AS f WHERE f.id = ANY(CAST(? AS bigint[])) FOR UPDATE SKIP LOCKED)`
-)
 
 // postgresStates returns the current state of records.
 const postgresStates = `

@@ -518,7 +518,7 @@ func (f *fakeStore) ClaimOrdered(
 	return claims, "", nil
 }
 
-func (f *fakeStore) Record(_ context.Context, outcomes []store.Outcome, skipLocked bool) (map[int64]bool, error) {
+func (f *fakeStore) Record(_ context.Context, outcomes []store.Outcome, skipLocked bool) ([]int64, error) {
 	f.mu.Lock()
 	f.writes = append(f.writes, slices.Clone(outcomes))
 	n := len(f.writes)
@@ -531,13 +531,13 @@ func (f *fakeStore) Record(_ context.Context, outcomes []store.Outcome, skipLock
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	written := map[int64]bool{}
+	var written []int64
 	for _, o := range outcomes {
 		if r := f.records[o.ID]; r.locked && !skipLocked {
 			return nil, errDown // it has waited in vain
 		} else if r.Token == o.Token && !(r.locked && skipLocked) {
 			r.write(o)
-			written[o.ID] = true
+			written = append(written, o.ID)
 		}
 	}
 	if f.blind {

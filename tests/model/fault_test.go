@@ -55,10 +55,10 @@ var (
 
 // How the outbox's statements are told from each other.
 const (
-	inClaims            = "leased_until = CASE WHEN"
-	inWrites            = "coalesce(o.external,"
-	inDeletions         = "(SELECT record_id, token FROM" // of what was sent: a write too
-	inPostgresDeletions = "AS o(record_id, token)"
+	inClaims       = "leased_until = CASE WHEN"
+	inWrites       = "coalesce(o.external,"
+	inDeletions    = "(SELECT record_id, token FROM" // of what was sent: a write too
+	inPostgresSent = "width_bucket(r.id"
 )
 
 // faultyPool is a pool whose statements fail as it is told.
@@ -87,7 +87,7 @@ func (p *faultyPool) set(fault string, forget map[int64]bool) {
 func (p *faultyPool) around(query string, args []any, run func() error) error {
 	claim := strings.Contains(query, inClaims)
 	write := strings.Contains(query, inWrites) || strings.Contains(query, inDeletions) ||
-		strings.Contains(query, inPostgresDeletions)
+		strings.Contains(query, inPostgresSent)
 	if write && p.forgets(args) {
 		return refusal(forgetful)
 	}
@@ -105,7 +105,7 @@ func (p *faultyPool) around(query string, args []any, run func() error) error {
 func (p *faultyPool) forgets(args []any) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ids := "," + strings.Trim(fmt.Sprint(args[0]), "{}") + "," // an array of PostgreSQL, or JSON
+	ids := "," + strings.Trim(fmt.Sprint(args[len(args)-1]), "{}") + "," // an array of PostgreSQL, or JSON
 	for id := range p.forget {
 		if strings.Contains(ids, fmt.Sprintf(",%d,", id)) ||
 			strings.Contains(fmt.Sprint(args...), fmt.Sprintf(`"record_id":%d,`, id)) {

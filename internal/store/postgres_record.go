@@ -1,0 +1,168 @@
+package store
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"gorm.io/gorm"
+)
+
+// record uses simpler statements if all messages were just sent.
+func (p postgres) record(
+	s *Store, db *gorm.DB, statement query, outcomes []Outcome,
+) (written []int64, err error) {
+	if statement == recordSQL &&
+		!slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.justSent() }) {
+		statement = recordSentSQL
+	}
+	if statement == recordSQL || statement == recordUnlockedSQL {
+		return s.writeJSON(db, statement, outcomes)
+	}
+	for rest := sortedByID(outcomes); len(rest) > 0 && err == nil; {
+		var sent []*Outcome
+		var ids []int64
+		sent, rest = onePerRecord(rest)
+		params := sentParams(sent)
+		if statement == recordSentSQL {
+			params = slices.Insert(params, 0, externalIDs(sent))
+		}
+		ids, err = p.write(db, s.sql[statement], params...)
+		written = append(written, ids...)
+	}
+	return written, err
+}
+
+func sortedByID(outcomes []Outcome) []*Outcome {
+	sorted := make([]*Outcome, len(outcomes))
+	for i := range outcomes {
+		sorted[i] = &outcomes[i]
+	}
+	slices.SortFunc(sorted, func(a, b *Outcome) int { return cmp.Compare(a.ID, b.ID) })
+	return sorted
+}
+
+// onePerRecord divides sorted outcomes into the first of each record and the others. A worker has
+// two if it has claimed a record again after its lease ended.
+func onePerRecord(sorted []*Outcome) (first, others []*Outcome) {
+	first = sorted[:1]
+	for _, o := range sorted[1:] {
+		if o.ID == first[len(first)-1].ID {
+			others = append(others, o)
+		} else {
+			first = append(first, o)
+		}
+	}
+	return first, others
+}
+
+// sentParams returns the parameters of postgresFence for sorted outcomes.
+func sentParams(sent []*Outcome) []any {
+	var tokens []string
+	var starts, ids array
+	for i, o := range sent {
+		if i == 0 || o.Token != sent[i-1].Token {
+			tokens = append(tokens, o.Token)
+			starts.number(o.ID)
+		}
+		ids.number(o.ID)
+	}
+	list, _ := json.Marshal(tokens) // cannot fail for texts
+	return []any{string(list), starts.param(), ids.param()}
+}
+
+// externalIDs returns the external ids by the ids of their records, as JSON, or nil without any.
+func externalIDs(sent []*Outcome) any {
+	object := []byte{'{'}
+	for _, o := range sent {
+		if o.External != nil {
+			text, _ := json.Marshal(o.External) // cannot fail for a text
+			object = strconv.AppendInt(append(object, '"'), o.ID, 10)
+			object = append(append(append(object, `":`...), text...), ',')
+		}
+	}
+	if len(object) == 1 {
+		return nil
+	}
+	return string(object[:len(object)-1]) + "}"
+}
+
+// postgresHistory is the history of the record r with the outcome o. The JSON path keeps the last
+// eight entries. It also accepts any other JSON that somebody may have written.
+const postgresHistory = `jsonb_path_query_array(
+		coalesce(r.history, '[]') || jsonb_build_object('at', {now}, 'attempt', r.attempts, 'status', o.status,
+			'category', o.category, 'code', o.code, 'owner', r.lease_owner), '$[last - 7 to last]')`
+
+// postgresRecord writes the outcomes whose records still have their lease, and returns the ids of
+// these records. An outcome without a delay does not change the due time.
+const postgresRecord = `
+WITH o AS MATERIALIZED (
+	SELECT * FROM json_to_recordset(CAST(? AS json)) AS o(record_id bigint, token text, status text, refund integer,
+		uncounted integer, unsure integer, blocks integer, delay bigint, until bigint, category text, code text, error_text text,
+		external text)
+)
+UPDATE {table} AS r SET
+	status = o.status,
+	attempts = r.attempts - o.refund,
+	due_before_hold = CASE WHEN {postponed} THEN r.due_at ELSE r.due_before_hold END,
+	due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE greatest({now} + o.delay * interval '1 microsecond',
+		timestamptz 'epoch' + o.until * interval '1 microsecond') END,
+	lease_token = NULL,
+	lease_owner = NULL,
+	leased_until = NULL,
+	last_error_category = CASE WHEN {keeps} THEN r.last_error_category ELSE o.category END,
+	last_error_code = CASE WHEN {keeps} THEN r.last_error_code ELSE o.code END,
+	last_error_text = CASE WHEN {keeps} THEN r.last_error_text ELSE o.error_text END,
+	history = CASE WHEN {no entry} THEN r.history ELSE ` + postgresHistory + ` END,
+	external_id = coalesce(o.external, r.external_id),
+	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
+	sent_at = CASE WHEN o.status = 'sent' THEN {now} END,
+	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN {now} END,
+	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
+	failing_since = {failing since},
+	updated_at = {now}
+FROM o
+WHERE r.id = ANY(ARRAY({locked or not})) AND r.id = o.record_id AND r.lease_token = o.token
+RETURNING id`
+
+// postgresFence selects the records that still have the leases of their outcomes. The sorted ids
+// form a few ranges with the same token, because a claim takes neighbours. The parameters are the
+// token of each range, the first id of each range, and all ids, which complete the text.
+//
+// A join with the outcomes would make a write a fifth slower. If the statistics say that the table
+// is empty, it would also compare every record with every outcome.
+const postgresFence = `
+WHERE r.lease_token = CAST(? AS jsonb) ->> (width_bucket(r.id, CAST(? AS bigint[])) - 1)
+	AND r.id = ANY(`
+
+// The ends of postgresFence. The second one skips records that are locked.
+const (
+	postgresAnyID = `CAST(? AS bigint[]))
+RETURNING id`
+	postgresAnyUnlocked = `ARRAY(
+	SELECT f.id FROM {table} AS f WHERE f.id = ANY(CAST(? AS bigint[])) FOR UPDATE SKIP LOCKED))
+RETURNING id`
+)
+
+// postgresRecordSent does the same as postgresRecord for messages that were just sent.
+const postgresRecordSent = `
+UPDATE {table} AS r SET
+	status = 'sent',
+	lease_token = NULL,
+	lease_owner = NULL,
+	leased_until = NULL,
+	last_error_category = NULL,
+	last_error_code = NULL,
+	last_error_text = NULL,
+	history = CASE WHEN r.history IS NULL THEN NULL ELSE ` + postgresHistory + ` END,
+	external_id = coalesce(o.externals ->> CAST(r.id AS text), r.external_id),
+	sent_at = {now},
+	failing_since = NULL,
+	updated_at = {now}
+FROM (SELECT CAST(? AS jsonb) AS externals, 'sent' AS status, NULL AS category, NULL AS code) AS o` +
+	postgresFence
+
+// postgresDeleteSent deletes sent records, for outboxes that do not keep them.
+const postgresDeleteSent = `
+DELETE FROM {table} AS r` + postgresFence
