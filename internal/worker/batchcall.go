@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/gorm-outbox/outbox/internal/store"
@@ -193,11 +192,11 @@ func (l *pipeline) concludeBatch(attempts []*attempt, verdicts []Verdict, took t
 		l.endRun(&outcomes[i], true)
 	}
 	all := outcomes[0]
-	all.behind = slices.Grow(all.behind, len(outcomes))
-	for _, o := range outcomes[1:] {
-		all.behind = append(append(all.behind, o), o.behind...)
+	all.behind = outcomes[1:]
+	for i := range outcomes {
+		all.behind = append(all.behind, outcomes[i].behind...)
 	}
-	l.outcomes <- all
+	l.toRecorder(all)
 	each(len(attempts), func(i int) {
 		a := attempts[i]
 		l.sender.report(a.ctx, outcomes[i], verdicts[i], took)

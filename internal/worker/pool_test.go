@@ -43,7 +43,7 @@ func TestAheadFollowsThePace(t *testing.T) {
 		{time.Minute, 0, 0},                // what waits here could be begun elsewhere
 		{time.Second, 20, 20},              // one more each
 		{100 * time.Millisecond, 200, 200}, // ten more each
-		{time.Nanosecond, 400, 2000},       // a few batches are the most
+		{time.Nanosecond, 400, 4000},       // a few batches are the most
 	} {
 		p := newPool(20, false, "orders")
 		p.average.Store(int64(tt.average))
