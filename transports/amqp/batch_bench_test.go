@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/transports/amqp"
+	"github.com/gorm-outbox/outbox/transports/internal/benchtest"
 	client "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 )
@@ -23,26 +24,21 @@ func BenchmarkBatch(b *testing.B) {
 		ds[i] = order
 		ds[i].MessageID = uuid.NewString()
 	}
-	b.Run("transport", func(b *testing.B) {
-		for b.Loop() {
-			_, err := transport.SendBatch(b.Context(), ds)
+	benchtest.Compare(b, func() {
+		_, err := transport.SendBatch(b.Context(), ds)
+		require.NoError(b, err)
+	}, func() {
+		confirms := make([]*client.DeferredConfirmation, size)
+		for i, d := range ds {
+			var err error
+			confirms[i], err = channel.PublishWithDeferredConfirm(
+				"bench", d.Type, true, false, client.Publishing{
+					MessageId: d.MessageID, Body: d.Payload, DeliveryMode: client.Persistent,
+				})
 			require.NoError(b, err)
 		}
-	})
-	b.Run("client", func(b *testing.B) {
-		for b.Loop() {
-			confirms := make([]*client.DeferredConfirmation, size)
-			for i, d := range ds {
-				var err error
-				confirms[i], err = channel.PublishWithDeferredConfirm(
-					"bench", d.Type, true, false, client.Publishing{
-						MessageId: d.MessageID, Body: d.Payload, DeliveryMode: client.Persistent,
-					})
-				require.NoError(b, err)
-			}
-			for _, confirm := range confirms {
-				require.True(b, confirm.Wait())
-			}
+		for _, confirm := range confirms {
+			require.True(b, confirm.Wait())
 		}
 	})
 }

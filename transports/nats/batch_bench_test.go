@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/transports/internal/benchtest"
 	"github.com/gorm-outbox/outbox/transports/nats"
 	client "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -26,31 +27,26 @@ func BenchmarkBatch(b *testing.B) {
 			ds[i].ProviderKey = ds[i].MessageID
 		}
 	}
-	b.Run("transport", func(b *testing.B) {
-		for b.Loop() {
-			fill()
-			_, err := transport.SendBatch(b.Context(), ds)
+	benchtest.Compare(b, func() {
+		fill()
+		_, err := transport.SendBatch(b.Context(), ds)
+		require.NoError(b, err)
+	}, func() {
+		fill()
+		for _, d := range ds {
+			m := &client.Msg{Subject: nats.Subject(d), Data: d.Payload, Header: client.Header{}}
+			m.Header.Set(jetstream.MsgIDHeader, d.ProviderKey)
+			// The same message as that of the transport: the server reads and stores each header.
+			m.Header.Set(nats.HeaderMessageID, d.MessageID)
+			m.Header.Set(nats.HeaderType, d.Type)
+			m.Header.Set(nats.HeaderTenant, d.TenantID)
+			m.Header.Set("Content-Type", "application/json")
+			for name, value := range d.Headers {
+				m.Header.Set(name, value)
+			}
+			_, err := js.PublishMsgAsync(m)
 			require.NoError(b, err)
 		}
-	})
-	b.Run("client", func(b *testing.B) {
-		for b.Loop() {
-			fill()
-			for _, d := range ds {
-				m := &client.Msg{Subject: nats.Subject(d), Data: d.Payload, Header: client.Header{}}
-				m.Header.Set(jetstream.MsgIDHeader, d.ProviderKey)
-				// The same message as that of the transport: the server reads and stores each header.
-				m.Header.Set(nats.HeaderMessageID, d.MessageID)
-				m.Header.Set(nats.HeaderType, d.Type)
-				m.Header.Set(nats.HeaderTenant, d.TenantID)
-				m.Header.Set("Content-Type", "application/json")
-				for name, value := range d.Headers {
-					m.Header.Set(name, value)
-				}
-				_, err := js.PublishMsgAsync(m)
-				require.NoError(b, err)
-			}
-			<-js.PublishAsyncComplete()
-		}
+		<-js.PublishAsyncComplete()
 	})
 }
