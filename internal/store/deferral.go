@@ -22,11 +22,11 @@ import (
 // It locks the lanes of these tenants. A concurrent Resume either waits and then finds the records,
 // or has already ended the hold.
 func (q *Queue) DeferHeld(ctx context.Context, topic string, limit int) (int, error) {
-	ids, err := q.engine.write(Session(ctx, q.db), q.sql[deferHeldSQL], topic, limit, topic)
+	ids, err := q.engine.write(q.session(ctx), q.sql[deferHeldSQL], topic, limit, topic)
 	if err != nil {
 		return 0, err
 	}
-	n, err := q.deferTypes(Session(ctx, q.db), topic, limit)
+	n, err := q.deferTypes(q.session(ctx), topic, limit)
 	return max(len(ids), n), err
 }
 
@@ -67,7 +67,7 @@ func (s *Store) restoreUntil(db *gorm.DB, id LaneID, hold time.Duration) error {
 // Advance makes records due that were released to wait for their tenant, if they would be due
 // between two times from now. It restores their original due times.
 func (q *Queue) Advance(ctx context.Context, id LaneID, from, until time.Duration) error {
-	db := Session(ctx, q.db)
+	db := q.session(ctx)
 	now, err := q.Clock(db, 0)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ func (s *Store) minute(db *gorm.DB, d time.Duration) (int64, error) {
 
 // AddMinutes adds attempts to the counts of the current minute, and deletes old counts.
 func (q *Queue) AddMinutes(ctx context.Context, counts []MinuteStats) error {
-	db := Session(ctx, q.db)
+	db := q.session(ctx)
 	now, err := q.minute(db, 0)
 	for _, c := range counts {
 		if err == nil {

@@ -146,7 +146,7 @@ func delay(before int64, rate float64) int64 {
 // Revive makes rejected records pending again, and returns their ids. It skips records that are not
 // rejected, or that another transaction has locked.
 func (q *Queue) Revive(ctx context.Context, ids []int64) (revived []int64, err error) {
-	err = q.engine.chunk(Session(ctx, q.db), func(db *gorm.DB) (err error) {
+	err = q.engine.chunk(q.session(ctx), func(db *gorm.DB) (err error) {
 		rejected := []condition{q.withIDs(ids), {"status = 'rejected'", nil}}
 		revived, err = q.engine.lock(q.Store, q.where(db, rejected))
 		if err == nil {

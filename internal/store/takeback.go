@@ -14,7 +14,7 @@ const takeBackWithin = 10_000
 // made, and returns their number. r is the request of that claim, and ordered says that it was made
 // by ClaimOrdered. There are none if the database has not committed the claim.
 func (q *Queue) TakeBack(ctx context.Context, r ClaimRequest, ordered bool) (int, error) {
-	db := Session(ctx, q.db)
+	db := q.session(ctx)
 	near := q.where(db, q.reads(r, ordered)).Select("id, lease_token").
 		Order(q.inOrder(ordered)).Limit(takeBackWithin)
 	var outcomes []Outcome

@@ -69,7 +69,7 @@ func (q *Queue) Survey(
 func (q *Queue) waiting(
 	ctx context.Context, statement string, args ...any,
 ) (found []Waiting, end Waiting, err error) {
-	err = collect(Session(ctx, q.db), func(rows *sql.Rows) error {
+	err = collect(q.session(ctx), func(rows *sql.Rows) error {
 		var name sql.NullString
 		var first sql.NullInt64
 		var due instant
