@@ -100,10 +100,31 @@ func TestOptions(t *testing.T) {
 	require.Len(t, o.cases, 3)
 	require.Equal(t, "500", o.given["n"])
 
-	for _, wrong := range [][]string{{"-workloads", "Z"}, {"-contenders", "nobody"}, {"-runs", "0"}, {"-n", "x"}} {
+	for _, wrong := range [][]string{
+		{"-workloads", "Z"}, {"-contenders", "nobody"}, {"-runs", "0"}, {"-n", "x"},
+		{"-before", "./missing"},
+	} {
 		var complaint bytes.Buffer
 		_, err := parseOptions(wrong, &complaint)
 		require.Error(t, err)
 		require.NotEmpty(t, complaint.String())
 	}
+}
+
+func TestAnEarlierBuildRunsNextToThisOne(t *testing.T) {
+	o, err := parseOptions([]string{"-contenders", "outbox,raw-lease", "-before", "false"}, io.Discard)
+	require.NoError(t, err)
+	for run, want := range [][]string{
+		{"outbox ", "outbox false", "raw-lease "}, {"raw-lease ", "outbox false", "outbox "},
+	} {
+		var got []string
+		for _, d := range o.turns(o.contenders, run) {
+			got = append(got, d.Name+" "+d.Before)
+		}
+		require.Equal(t, want, got)
+	}
+	earlier := o.turns(o.contenders, 0)[1]
+	sample := workload.All()[0].Measure(t.Context(), open(t), earlier, o.sizes, 1)
+	require.Equal(t, "outbox, before", sample.Contender)
+	require.Contains(t, sample.Problem, "prepare of outbox", "the program false has run, and failed")
 }

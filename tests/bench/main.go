@@ -54,6 +54,9 @@ func run(ctx context.Context, o options) error {
 	for _, c := range o.cases {
 		samples = append(samples, o.measure(ctx, srv, c)...)
 	}
+	if o.before != "" {
+		fmt.Println(samples.RenderChanges(workload.Compared))
+	}
 	outcomes := samples.Judge(workload.Targets())
 	if len(outcomes) > 0 {
 		fmt.Println(report.RenderOutcomes(outcomes))

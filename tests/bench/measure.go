@@ -15,19 +15,19 @@ import (
 )
 
 // measure runs all repetitions of a case and prints its table. In each repetition every contender
-// runs once. The order rotates, so that no contender always runs after the same other one.
+// runs once.
 func (o options) measure(ctx context.Context, srv *server.Server, c workload.Case) report.Samples {
 	taking := slices.DeleteFunc(slices.Clone(o.contenders), func(d contender.Definition) bool {
 		return !d.In(c.Case)
 	})
 	var samples report.Samples
 	for run := range o.runs {
-		for i := range taking {
+		for _, d := range o.turns(taking, run) {
 			if ctx.Err() != nil {
 				break
 			}
 			began := time.Now()
-			sample := c.Measure(ctx, srv, taking[(run+i)%len(taking)], o.sizes, run+1)
+			sample := c.Measure(ctx, srv, d, o.sizes, run+1)
 			samples = append(samples, sample)
 			tell(sample, time.Since(began))
 		}
@@ -36,6 +36,20 @@ func (o options) measure(ctx context.Context, srv *server.Server, c workload.Cas
 		fmt.Println(c.Render(samples, report.ByPosition(contenderNames())))
 	}
 	return samples
+}
+
+// turns returns the contenders of a repetition. The order rotates, so that none always runs after
+// the same other one. The earlier build of a contender runs next to it, first in every other run.
+func (o options) turns(taking []contender.Definition, run int) (turns []contender.Definition) {
+	for i := range taking {
+		d := taking[(run+i)%len(taking)]
+		turns = append(turns, d)
+		if o.before != "" && d.Ours() {
+			turns = append(turns, d)
+			turns[len(turns)-1-run%2].Before = o.before
+		}
+	}
+	return turns
 }
 
 // tell prints the progress to stderr, separate from the tables.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +24,7 @@ type options struct {
 	runs       int
 	dsn        string
 	jsonFile   string
+	before     string            // an earlier build of this program
 	given      map[string]string // the value of each flag, for the report
 }
 
@@ -67,6 +69,7 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 		"`URL` of a server, postgres://user@host:port/database; default: a temporary one",
 	)
 	flags.StringVar(&o.jsonFile, "json", "", "`file` for all measurements")
+	flags.StringVar(&o.before, "before", "", "`program`: an earlier build of this one, to compare with")
 	fast := flags.Bool(
 		"quick", false, "measure a selection in about three minutes; other flags take precedence",
 	)
@@ -84,7 +87,7 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 		fmt.Fprintln(complain, err)
 	}
 	flags.VisitAll(func(f *flag.Flag) {
-		if f.Name != "dsn" && f.Name != "json" { // they do not affect the measurements
+		if f.Name != "dsn" && f.Name != "json" && f.Name != "before" { // places on this machine
 			o.given[f.Name] = f.Value.String()
 		}
 	})
@@ -108,6 +111,9 @@ func (o options) check() error {
 		return errors.New(
 			"-n must be 20 or more, and -background, -period, -limit and -runs positive",
 		)
+	}
+	if _, err := exec.LookPath(o.before); o.before != "" && err != nil {
+		return fmt.Errorf("-before: %w", err)
 	}
 	return nil
 }

@@ -73,6 +73,14 @@ type Definition struct {
 	About string
 	Cases []string // prefixes of the cases that it takes part in
 	Open  func(ctx context.Context, o Options) (Contender, error)
+
+	// Before is an earlier build of the harness, which runs the contender. Empty: this one does.
+	Before string
+}
+
+// Ours reports whether the contender is this library.
+func (d Definition) Ours() bool {
+	return slices.ContainsFunc(outboxes, func(o Definition) bool { return o.Name == d.Name })
 }
 
 // In reports whether the contender takes part in a case.

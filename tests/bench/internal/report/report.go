@@ -88,15 +88,16 @@ func (s Samples) Spread(r Ref) (Spread, bool) {
 
 // Ratio divides two numbers for each repetition and summarizes the ratios. A disturbance during a
 // repetition usually affects both numbers, so the ratio varies less.
-func (s Samples) Ratio(top, bottom Ref) (Spread, bool) {
-	var ratios []float64
+func (s Samples) Ratio(top, bottom Ref) (Spread, bool) { return spread(s.ratios(top, bottom)) }
+
+func (s Samples) ratios(top, bottom Ref) (ratios []float64) {
 	divisors := s.values(bottom)
 	for run, v := range s.values(top) {
 		if divisor, ok := divisors[run]; ok && divisor != 0 {
 			ratios = append(ratios, v/divisor)
 		}
 	}
-	return spread(ratios)
+	return ratios
 }
 
 // contenders returns the contenders of a case in the order of their first sample.

@@ -23,11 +23,7 @@ type process struct {
 }
 
 // startProcess starts a child process and sends its task. The end of ctx kills the process.
-func startProcess(ctx context.Context, task Task) (*process, error) {
-	program, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
+func startProcess(ctx context.Context, program string, task Task) (_ *process, err error) {
 	p := &process{task: task, cmd: exec.CommandContext(ctx, program)}
 	p.cmd.Env = append(os.Environ(), childEnv+"=1")
 	p.cmd.Stderr = &p.errText

@@ -1,6 +1,7 @@
 package trial
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ type Session struct {
 	Contender string
 	Ledger    *ledger.Ledger // nil until OpenLedger
 
+	program  string // runs the tasks
 	server   *server.Server
 	database string
 	dsn      string
@@ -37,8 +39,12 @@ var databases atomic.Int64
 
 // Start creates a database for a contender and returns its session.
 func Start(ctx context.Context, s *server.Server, c contender.Definition) (_ *Session, err error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
 	session := &Session{
-		Contender: c.Name, server: s,
+		Contender: c.Name, program: cmp.Or(c.Before, self), server: s,
 		database: fmt.Sprintf("bench_%d_%d", os.Getpid(), databases.Add(1)),
 	}
 	defer func() {
@@ -147,7 +153,7 @@ func (s *Session) Run(ctx context.Context, tasks ...Task) (m Measured, err error
 		if s.Ledger != nil {
 			task.Ledger = s.ledgerPath()
 		}
-		p, err := startProcess(ctx, task)
+		p, err := startProcess(ctx, s.program, task)
 		if err != nil {
 			return m, err
 		}

@@ -55,6 +55,9 @@ const (
 	ClientCPUS  = "client_ms_per_s"  // CPU of an idle worker in ms per second
 )
 
+// Compared are the keys by which a contender is compared with its earlier build.
+var Compared = []string{Rate, First, Second, P50, P99, PgCPU, ClientCPU, WAL, StatementsS}
+
 // costColumns are the columns that most tables share.
 var costColumns = []report.Column{
 	{Title: "PG µs", Key: PgCPU}, {Title: "client µs", Key: ClientCPU},
@@ -72,6 +75,9 @@ func (c Case) Measure(
 	ctx context.Context, srv *server.Server, d contender.Definition, z Sizes, run int,
 ) report.Sample {
 	sample := report.Sample{Case: c.Case, Contender: d.Name, Run: run}
+	if d.Before != "" {
+		sample.Contender = report.Before(d.Name)
+	}
 	err := func() (err error) {
 		session, err := trial.Start(ctx, srv, d)
 		if err != nil {
