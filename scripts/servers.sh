@@ -14,6 +14,7 @@ cd "$(dirname "$0")/.." || exit 1
 postgres='TestContract|TestC07|TestC10_TheClaimRule|TestC20|TestC30|TestPlans|TestSchema|TestIsolation'
 postgres="$postgres|TestWorkersUnder|TestWakeUp|TestClaims"
 postgres="$postgres|TestAClaimNeeds|TestAClaimUnder|TestTheStatements|TestSecurity_Roles"
+postgres="$postgres|TestABurstIsNot|TestEachOutcomeOfABatch"
 
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
