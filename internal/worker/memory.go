@@ -26,6 +26,8 @@ type allotment struct {
 	used     atomic.Int64
 	expected atomic.Int64 // of the claims that are being read
 	average  atomic.Int64 // size of a message; zero: not known yet
+
+	unwritten atomic.Int64 // messages whose outcomes wait for their first write
 }
 
 // most returns how many messages the pool may have. It can fill four fifths of what the other pools

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
@@ -49,8 +48,6 @@ type tally struct {
 	counter
 	totals *counter
 	events *eventQueue
-
-	unwritten atomic.Int64 // outcomes that wait for the recorder, or that it is writing
 }
 
 func (t *tally) count(f func(*Summary)) {
