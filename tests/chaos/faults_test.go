@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -51,7 +53,7 @@ func (c *chaosRun) inject(f chaos.Fault) bool {
 	case chaos.LoseClaim:
 		return c.lose(s.proxy, f, fmt.Sprintf("w%d.", f.Worker))
 	case chaos.LoseRecord:
-		return c.lose(s.proxy, f, "record_id")
+		return c.lose(s.proxy, f, "record_id|width_bucket")
 	case chaos.Terminate:
 		defer c.outage(f.Worker, began)
 		return c.terminateSessions(fmt.Sprintf("w%d.%%", f.Worker))
@@ -120,13 +122,15 @@ func (c *chaosRun) lose(p *proxy.Proxy, f chaos.Fault, text string) bool {
 // catchWithin is how long a fault waits for the request that it is to hit.
 const catchWithin = 4 * time.Second
 
-// catch calls act just before the next request that has the text in it reaches the server. The
-// function that it returns waits for that, and reports whether it happened in time.
+// catch calls act just before the next request that has the text in it reaches the server. A |
+// separates alternatives. The function that it returns waits for that, and reports whether it
+// happened in time.
 func catch(p *proxy.Proxy, text string, act func()) (wait func(patience time.Duration) bool) {
 	var once sync.Once
 	fired := make(chan struct{})
 	p.OnClient(func(chunk []byte) {
-		if bytes.Contains(bytes.ToLower(chunk), []byte(text)) {
+		has := func(text string) bool { return bytes.Contains(bytes.ToLower(chunk), []byte(text)) }
+		if slices.ContainsFunc(strings.Split(text, "|"), has) {
 			once.Do(func() {
 				act()
 				close(fired)

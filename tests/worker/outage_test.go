@@ -227,12 +227,12 @@ func TestARecordingWhoseReplyIsLostCounts(t *testing.T) {
 }
 
 // swallowReplyToOutcome drops the replies to the next request that writes an outcome, and to all
-// after it. Of the worker's requests, only this one has a JSON object or an array literal of texts
+// after it. Of the worker's requests, only this one has a JSON object or a JSON list of texts
 // as parameter. The statement has none, so its preparation does not count.
 func (o *outage) swallowReplyToOutcome() {
 	var once sync.Once
 	o.proxy.OnClient(func(chunk []byte) {
-		if bytes.Contains(chunk, []byte(`{"`)) {
+		if bytes.Contains(chunk, []byte(`{"`)) || bytes.Contains(chunk, []byte(`["`)) {
 			once.Do(func() { o.proxy.SwallowReplies(true) })
 		}
 	})
