@@ -23,8 +23,8 @@ const (
 	largeBulk    = 64 << 10
 	manyMessages = 48
 
-	// One after the other, they would take longer than requireAlive waits.
-	silentConns = 100
+	// Two at a time, each for a third of the lease, they would take longer than requireAlive waits.
+	silentConns = 120
 
 	endedAtOnce = 100_000
 	slowLook    = 200 * time.Millisecond // a worker avoids to look past what has ended if that takes long
