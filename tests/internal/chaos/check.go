@@ -264,7 +264,8 @@ func (c *checker) checkOverlaps(s *story) {
 			}
 			cause := c.overlap(s, first, second)
 			if cause == causeUnknown {
-				c.violated("message %d went into %s while it was inside %s", s.ID, second.ID, first.ID)
+				c.violated("message %d went into %s while it was inside %s (%s, for %v)",
+					s.ID, second.ID, first.ID, first.Behaviour, second.Begun.Sub(first.Begun))
 			}
 			c.Overlaps[cause]++
 		}
@@ -301,7 +302,9 @@ func (c *checker) overlap(s *story, first, second Delivery) string {
 			return causeStarved
 		}
 	}
-	if one.outcome != nil && one.outcome.Category == "timeout" && second.Begun.Sub(first.Begun) >= c.Timeout {
+	timedOut := one.outcome != nil && one.outcome.Category == "timeout"
+	unwritten := one.outcome == nil && first.Behaviour == Stuck && c.lost(one) == causeOutage
+	if (timedOut || unwritten) && second.Begun.Sub(first.Begun) >= c.Timeout {
 		return causeStuck
 	}
 	return causeUnknown

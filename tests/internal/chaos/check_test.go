@@ -184,6 +184,20 @@ func TestOverlapsOfTheStuckAndTheStopped(t *testing.T) {
 	require.Equal(t, map[string]int{"retried: timeout": 1, causeKilled: 1}, r.Again)
 }
 
+// The worker has given up a stuck attempt, and cannot write that before its lease ends.
+func TestAnOverlapWithAStuckTransportDuringAnOutage(t *testing.T) {
+	h := sound()
+	h.Lives[0].Killed = time.Time{}
+	h.Outages = []Span{{Worker: "a", From: at(150), To: at(7000)}}
+	h.Deliveries[0].Outcome, h.Deliveries[0].Ended = Accepted, at(6500)
+	require.Contains(t, joined(h.Check().Violations), "while it was inside a-1", "it heeds its context")
+
+	h.Deliveries[0].Behaviour = Stuck
+	r := h.Check()
+	require.Empty(t, r.Violations)
+	require.Equal(t, map[string]int{causeStuck: 1}, r.Overlaps)
+}
+
 // A worker can be stopped after it has decided to deliver, and before it does.
 func TestADeliveryThatWasStoppedBeforeItBegan(t *testing.T) {
 	h := sound()
