@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -101,9 +102,11 @@ func (c *claimer) startOthers(ctx context.Context, others int, more <-chan struc
 }
 
 // claimAll claims full batches until there are no more records or the pipeline has no capacity for
-// another batch.
+// another batch. It leaves a long walk over tenants to one claim at a time. A second one would
+// begin at the same tenant and find the records locked, so slowly that the topic seems deep.
 func (c *claimer) claimAll(ctx context.Context) {
-	for ctx.Err() == nil {
+	long := func(topic string) bool { return c.pool.tenants[topic].long() }
+	for ctx.Err() == nil && !slices.ContainsFunc(c.pool.topics, long) {
 		n := c.pipeline.reserve(c.pool.batch(c.shared.settings.Load()))
 		if n == 0 {
 			return
