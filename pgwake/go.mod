@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/pgwake
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261225115906-dc8504aaf196
+	github.com/gorm-outbox/outbox v0.0.0-20261225200747-7d1a99b8e80f
 	github.com/jackc/pgx/v5 v5.10.0
 	gorm.io/gorm v1.31.2
 )

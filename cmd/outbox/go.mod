@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/glebarez/sqlite v1.11.0
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/gorm-outbox/outbox v0.0.0-20261225115906-dc8504aaf196
-	github.com/gorm-outbox/outbox/dashboard v0.0.0-20261225115906-dc8504aaf196
+	github.com/gorm-outbox/outbox v0.0.0-20261225200747-7d1a99b8e80f
+	github.com/gorm-outbox/outbox/dashboard v0.0.0-20261225200747-7d1a99b8e80f
 	github.com/jackc/pgx/v5 v5.10.0
 	github.com/stretchr/testify v1.12.1
 	golang.org/x/text v0.40.0

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/google/uuid v1.6.0
-	github.com/gorm-outbox/outbox v0.0.0-20261225115906-dc8504aaf196
+	github.com/gorm-outbox/outbox v0.0.0-20261225200747-7d1a99b8e80f
 	github.com/nats-io/nats-server/v2 v2.15.2
 	github.com/nats-io/nats.go v1.55.0
 	github.com/stretchr/testify v1.12.1
