@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/stretchr/testify/require"
 )
 
@@ -230,9 +231,9 @@ func TestWrongUse(t *testing.T) {
 		says string
 	}{
 		{"unknown flag", []string{"-nope"}, 2, "-dsn"},
-		{"a DSN without its flag", []string{"postgres://localhost/app"}, 2, "-dsn"},
+		{"a DSN without its flag", []string{"postgres://db.invalid/app"}, 2, "-dsn"},
 		{
-			"no such server", []string{"-dsn", "postgres://127.0.0.1:1/app?connect_timeout=2"},
+			"no such server", []string{"-dsn", "postgres://" + testnet.Refusing(t) + "/app"},
 			1, "example: connect: ",
 		},
 	}

@@ -27,7 +27,7 @@ func TestSQL(t *testing.T) {
 		require.NoError(t, err)
 		args := []string{"sql", "--table", "jobs", "--tenant-column", "club_id", "--tenant-type", "bigint"}
 		require.Equal(t, result{stdout: want}, invoke(t.Context(), "", append(args, "--dialect", dialect)...))
-		dsn := map[string]string{"postgres": "postgres://nowhere/x", "mysql": "mysql://nowhere/x", "sqlite": "/nowhere/app.db"}[dialect]
+		dsn := map[string]string{"postgres": "postgres://db.invalid/x", "mysql": "mysql://db.invalid/x", "sqlite": "/nowhere/app.db"}[dialect]
 		got := invoke(t.Context(), dsn, append(args, "--json")...)
 		require.Equal(t, values{"dialect": dialect, "table": "jobs", "sql": want}, decode[values](t, got.stdout))
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/stretchr/testify/require"
 )
 
@@ -45,9 +46,9 @@ func TestVersion(t *testing.T) {
 func TestNoCommand(t *testing.T) {
 	require.Equal(t, result{exitUsage, "", overview()}, invoke(t.Context(), ""))
 	for arg, says := range map[string]string{
-		"redo":                     `there is no command "redo"`,
-		"--json":                   "flags come after the command",
-		"postgres://app:hush@db/x": "the first argument is not a command",
+		"redo":                             `there is no command "redo"`,
+		"--json":                           "flags come after the command",
+		"postgres://app:hush@db.invalid/x": "the first argument is not a command",
 	} {
 		for _, args := range [][]string{{arg}, {"help", arg}} {
 			got := invoke(t.Context(), "", args...)
@@ -177,7 +178,10 @@ func TestSource(t *testing.T) {
 		require.NoError(t, err, dsn)
 		require.Equal(t, want, got, dsn)
 	}
-	for _, dsn := range []string{"mysql://app:hush@db", "mysql://app:hush@db/shop?tls=perhaps", "hush", "sqlite:", "sqlite:?mode=ro", "app:hush@db", "app:hush@tcp(db)/", "app:hush@tcp(db)/shop?tls=perhaps"} {
+	for _, dsn := range []string{
+		"mysql://app:hush@db.invalid", "mysql://app:hush@db.invalid/shop?tls=perhaps", "hush", "sqlite:",
+		"sqlite:?mode=ro", "app:hush@db.invalid", "app:hush@tcp(db.invalid)/", "app:hush@tcp(db.invalid)/shop?tls=perhaps",
+	} {
 		got := invoke(t.Context(), dsn, "stats")
 		require.Equal(t, exitUsage, got.code, dsn)
 		require.NotContains(t, got.stderr, "hush")
@@ -201,21 +205,23 @@ func TestIDsAsPeopleCopyThem(t *testing.T) {
 
 // TestPasswordsStay checks that no error about a DSN contains its password.
 func TestPasswordsStay(t *testing.T) {
+	_, port, _ := net.SplitHostPort(testnet.Refusing(t))
 	for dsn, code := range map[string]int{
-		"postgres://app:hush@127.0.0.1:1/shop":                                exitFailed,
-		"postgres://127.0.0.1:1/shop?user=app&password=hush":                  exitFailed,
-		"host=127.0.0.1 port=1 user=app password=hush dbname=shop":            exitFailed,
-		"mysql://app:hush@127.0.0.1:1/shop":                                   exitFailed,
-		"mysql://app:hu%shhush@127.0.0.1/shop":                                exitUsage,
-		"host=127.0.0.1 port=1 user=app password='hush hush' dbname=shop":     exitFailed,
-		"host=127.0.0.1 port=none user=app password=hush":                     exitUsage,
-		"host=127.0.0.1 password = 'hush":                                     exitUsage,
-		"postgres://app:hu%shhush@127.0.0.1/shop":                             exitUsage,
-		"postgres://app:hush/hush@127.0.0.1/shop":                             exitUsage,
-		"postgres://app:hush hush@127.0.0.1/shop":                             exitUsage,
-		"postgres://app:hush@127.0.0.1/shop?sslmode=perhaps":                  exitUsage,
-		"postgres://app:hush@127.0.0.1/shop?sslmode=verify-ca&sslrootcert=no": exitUsage,
+		"postgres://app:hush@127.0.0.1:PORT/shop":                                  exitFailed,
+		"postgres://127.0.0.1:PORT/shop?user=app&password=hush":                    exitFailed,
+		"host=127.0.0.1 port=PORT user=app password=hush dbname=shop":              exitFailed,
+		"mysql://app:hush@127.0.0.1:PORT/shop":                                     exitFailed,
+		"mysql://app:hu%shhush@127.0.0.1:PORT/shop":                                exitUsage,
+		"host=127.0.0.1 port=PORT user=app password='hush hush' dbname=shop":       exitFailed,
+		"host=db.invalid port=none user=app password=hush":                         exitUsage,
+		"host=127.0.0.1 port=PORT password = 'hush":                                exitUsage,
+		"postgres://app:hu%shhush@127.0.0.1:PORT/shop":                             exitUsage,
+		"postgres://db.invalid:hush/hush@127.0.0.1:PORT/shop":                      exitUsage,
+		"postgres://app:hush hush@127.0.0.1:PORT/shop":                             exitUsage,
+		"postgres://app:hush@127.0.0.1:PORT/shop?sslmode=perhaps":                  exitUsage,
+		"postgres://app:hush@127.0.0.1:PORT/shop?sslmode=verify-ca&sslrootcert=no": exitUsage,
 	} {
+		dsn = strings.ReplaceAll(dsn, "PORT", port)
 		byFlag, byEnv := invoke(t.Context(), "", "stats", "--dsn", dsn), invoke(t.Context(), dsn, "stats")
 		require.Equal(t, byFlag, byEnv, dsn)
 		require.Equal(t, code, byFlag.code, "%s: %s", dsn, byFlag.stderr)

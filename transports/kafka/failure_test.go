@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/kafka"
 	"github.com/gorm-outbox/outbox/transports/transporttest"
@@ -157,7 +158,7 @@ func TestNew(t *testing.T) {
 		"manually":      {kgo.ManualFlushing()},
 		"transactional": {kgo.TransactionalID("tx")},
 	} {
-		_, err := kafka.New(kafka.Config{Client: connect(t, "127.0.0.1:1", options...)})
+		_, err := kafka.New(kafka.Config{Client: connect(t, testnet.Refusing(t), options...)})
 		require.ErrorIs(t, err, outbox.ErrInvalid)
 		require.ErrorContains(t, err, want)
 	}

@@ -13,17 +13,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/webhook"
 	"github.com/stretchr/testify/require"
 )
 
 // counting starts a server on loopback and returns its port and the number of its connections.
-func counting(t *testing.T, network, address string) (port int, connections *atomic.Int64) {
-	l, err := net.Listen(network, address)
-	if err != nil {
-		t.Skipf("no %s here: %v", network, err)
-	}
+func counting(t *testing.T) (port int, connections *atomic.Int64) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
 	connections = new(atomic.Int64)
 	ended := make(chan struct{})
 	go func() {
@@ -41,19 +40,14 @@ func counting(t *testing.T, network, address string) (port int, connections *ato
 	return l.Addr().(*net.TCPAddr).Port, connections
 }
 
+// TestBlockedAddresses spells the address of its own listener in many ways. TestReachable has the
+// other networks.
 func TestBlockedAddresses(t *testing.T) {
-	port, connections := counting(t, "tcp4", "127.0.0.1:0")
+	port, connections := counting(t)
 	for host, code := range map[string]string{
-		"127.0.0.1": "blocked_address", "127.1.2.3": "blocked_address", "10.0.0.1": "blocked_address",
-		"0.0.0.0":         "blocked_address",
-		"169.254.169.254": "blocked_address", "localhost": "blocked_address", "[::1]": "blocked_address",
-		"[::]":               "blocked_address",
+		"127.0.0.1": "blocked_address", "0.0.0.0": "blocked_address", "localhost": "blocked_address",
 		"[::ffff:127.0.0.1]": "blocked_address", "[::ffff:7f00:1]": "blocked_address",
-		"[64:ff9b::7f00:1]": "blocked_address",
-		"[fe80::1]":         "blocked_address", "[::1%25lo]": "blocked_address",
 		"[::ffff:127.0.0.1%25lo]": "blocked_address",
-		"[2002:7f00:1::]":         "blocked_address", "[2001:0:7f00:1::]": "blocked_address",
-		"[fd00:ec2::254]": "blocked_address",
 		// IDNA converts full-width digits to ASCII.
 		"\uff11\uff12\uff17.0.0.\uff11": "blocked_address", "\uff11\uff12\uff17.0.0.1": "bad_url",
 		"2130706433": "bad_url", "0x7f000001": "bad_url", "0x7f.0.0.1": "bad_url", "0177.0.0.1": "bad_url",
@@ -73,37 +67,27 @@ func TestBlockedAddresses(t *testing.T) {
 	}
 }
 
-func TestBlockedIPv6(t *testing.T) {
-	port, connections := counting(t, "tcp6", "[::1]:0")
-	cfg := webhook.Config{Secrets: fixed(secret), Ports: []int{port}}
-	for _, host := range []string{"[::1]", "[::1%25lo]", "[0:0:0:0:0:0:0:1]"} {
-		err := send(t, newTransport(t, cfg), fmt.Sprintf("https://%s:%d/", host, port))
-		require.Equal(t, "blocked_address", failure(t, err).Code)
-	}
-	require.Zero(t, connections.Load())
-}
-
 func TestURLs(t *testing.T) {
 	e := newEndpoint(t)
 	cfg := webhook.Config{Secrets: fixed(secret), AllowedNetworks: loopback}
 	transport := newTransport(t, cfg)
 	host := strings.TrimPrefix(e.URL, "https://")
 	for recipient, code := range map[string]string{
-		"": "bad_url", "example.com": "bad_url", "//example.com/": "bad_url", "/hooks": "bad_url", "https:": "bad_url",
-		"https://":          "bad_url",
-		"https:example.com": "bad_url", "https:///a": "bad_url", "https://:443/": "bad_url",
-		"ftp://example.com":  "bad_url",
-		"file:///etc/passwd": "bad_url", "gopher://example.com": "bad_url", "mailto:a@b.example": "bad_url",
-		"https://exa mple.com":           "bad_url",
-		"https://example.com\r\nHost: x": "bad_url", "https://example.com/\x00": "bad_url", "https://[::1": "bad_url",
-		"https://%zz":              "bad_url",
-		"https://user@example.com": "bad_url", "https://user:pass@example.com": "bad_url",
-		"https://@example.com":     "bad_url",
-		"https://example.com:port": "bad_url", "http://example.com": "scheme_not_allowed",
+		"": "bad_url", "hooks.invalid": "bad_url", "//hooks.invalid/": "bad_url", "/hooks": "bad_url", "https:": "bad_url",
+		"https://":            "bad_url",
+		"https:hooks.invalid": "bad_url", "https:///a": "bad_url", "https://:443/": "bad_url",
+		"ftp://hooks.invalid": "bad_url",
+		"file:///etc/passwd":  "bad_url", "gopher://hooks.invalid": "bad_url", "mailto:a@b.example": "bad_url",
+		"https://exa mple.com":             "bad_url",
+		"https://hooks.invalid\r\nHost: x": "bad_url", "https://hooks.invalid/\x00": "bad_url", "https://[::1": "bad_url",
+		"https://%zz":                "bad_url",
+		"https://user@hooks.invalid": "bad_url", "https://user:pass@hooks.invalid": "bad_url",
+		"https://@hooks.invalid":     "bad_url",
+		"https://hooks.invalid:port": "bad_url", "http://hooks.invalid": "scheme_not_allowed",
 		"http://" + host: "scheme_not_allowed",
-		e.URL:            "port_not_allowed", "https://example.com:0": "port_not_allowed",
-		"https://example.com:80":                   "port_not_allowed",
-		"https://example.com:99999999999999999999": "port_not_allowed", "https://example.com:22": "port_not_allowed",
+		e.URL:            "port_not_allowed", "https://hooks.invalid:0": "port_not_allowed",
+		"https://hooks.invalid:80":                   "port_not_allowed",
+		"https://hooks.invalid:99999999999999999999": "port_not_allowed", "https://hooks.invalid:22": "port_not_allowed",
 	} {
 		err := send(t, transport, recipient)
 		require.Equal(t, policy.Failure{Category: policy.CategoryRejected, Code: code}, failure(t, err), recipient)
@@ -115,40 +99,38 @@ func TestURLs(t *testing.T) {
 // blocked is the failure of a message to an address that must not be connected to.
 var blocked = policy.Failure{Category: policy.CategoryRejected, Code: "blocked_address", Class: policy.Transient}
 
-// A name has a blocked IPv6 address and an IPv4 address whose server is down, and then only the first.
+// onlyLocalhost allows the address of the tests' servers and no other.
+var onlyLocalhost = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
+
+// A name has a blocked IPv6 address and an IPv4 address whose server is down. Then both are blocked.
 func TestAnotherAddressOfTheNameCounts(t *testing.T) {
-	port, _ := counting(t, "tcp6", "[::1]:0")
-	dns := newNameserver(t, "127.0.0.2")
-	v6 := netip.MustParseAddr("::1")
+	port := portOf("//" + testnet.Refusing(t))
+	dns := newNameserver(t, "127.0.0.1")
+	v6 := netip.IPv6Loopback()
 	dns.v6.Store(&v6)
 	cfg := webhook.Config{
-		Secrets: fixed(secret), Ports: []int{port}, Resolver: dns.resolver(),
-		AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")},
+		Secrets: fixed(secret), Ports: []int{port}, Resolver: dns.resolver(), AllowedNetworks: onlyLocalhost,
 	}
-	recipient := fmt.Sprintf("https://example.com:%d/", port)
+	recipient := fmt.Sprintf("https://hooks.invalid:%d/", port)
 	require.Equal(t, policy.Failure{Category: policy.CategoryNetwork, Code: "connect"},
 		failure(t, send(t, newTransport(t, cfg), recipient)))
-	dns.set("10.0.0.1")
+	dns.set("0.0.0.0")
 	require.Equal(t, blocked, failure(t, send(t, newTransport(t, cfg), recipient)))
 }
 
-// TestRebinding resolves a name to an allowed address first and to another one later.
+// TestRebinding resolves a name to an allowed address first and to a blocked one later.
 func TestRebinding(t *testing.T) {
-	e := newEndpointOn(t, "127.0.0.2:0")
-	dns := newNameserver(t, "127.0.0.2")
+	e := newEndpoint(t)
+	dns := newNameserver(t, "127.0.0.1")
 	cfg := e.config()
-	cfg.Resolver = dns.resolver()
-	cfg.AllowedNetworks = []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}
+	cfg.Resolver, cfg.AllowedNetworks = dns.resolver(), onlyLocalhost
 	e.setAnswer(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") })
 	transport := newTransport(t, cfg)
 	recipient := fmt.Sprintf("https://example.com:%d/", e.port())
 	require.NoError(t, send(t, transport, recipient))
-	for _, address := range []string{"127.0.0.1", "10.0.0.1", "169.254.169.254", "0.0.0.0", "100.64.0.1"} {
-		dns.set(address)
-		f := failure(t, send(t, transport, recipient))
-		require.Equal(t, blocked, f, address)
-	}
-	dns.set("127.0.0.2")
+	dns.set("0.0.0.0") // a connection to it would reach the same server
+	require.Equal(t, blocked, failure(t, send(t, transport, recipient)))
+	dns.set("127.0.0.1")
 	require.NoError(t, send(t, transport, recipient))
 	require.Len(t, e.received(), 2)
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/webhook"
 	"github.com/stretchr/testify/require"
@@ -285,16 +286,16 @@ func requireEnds(t *testing.T, ctx context.Context, cfg webhook.Config, url stri
 // TestNothingWasSent makes attempts that fail before the request is written.
 func TestNothingWasSent(t *testing.T) {
 	s := newRawServer(t, answers(""))
-	require.NoError(t, s.Close())
-	f := failure(t, send(t, newTransport(t, s.config()), s.url()))
+	cfg, down := s.config(), "http://"+testnet.Refusing(t)
+	cfg.Ports = []int{portOf(down)}
+	f := failure(t, send(t, newTransport(t, cfg), down))
 	require.Equal(t, policy.Failure{Category: policy.CategoryNetwork, Code: "connect"}, f)
 
 	refusing := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, fmt.Errorf("no nameserver for %s", secret)
 	}}
-	cfg := s.config()
 	cfg.Resolver = refusing
-	f = failure(t, send(t, newTransport(t, cfg), fmt.Sprintf("http://hooks.example:%d", cfg.Ports[0])))
+	f = failure(t, send(t, newTransport(t, cfg), fmt.Sprintf("http://hooks.invalid:%d", cfg.Ports[0])))
 	require.Equal(t, policy.Failure{Category: policy.CategoryNetwork, Code: "dns"}, f)
 
 	silent := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -302,7 +303,7 @@ func TestNothingWasSent(t *testing.T) {
 		return nil, ctx.Err()
 	}}
 	cfg.Resolver, cfg.Timeout = silent, 150*time.Millisecond
-	requireEnds(t, context.Background(), cfg, fmt.Sprintf("http://hooks.example:%d", cfg.Ports[0]),
+	requireEnds(t, context.Background(), cfg, fmt.Sprintf("http://hooks.invalid:%d", cfg.Ports[0]),
 		policy.Failure{Category: policy.CategoryTimeout, Code: "timeout"})
 }
 

@@ -33,11 +33,10 @@ type dialer struct {
 	tls *tls.Config
 }
 
-// newRoundTripper returns the client that makes the requests. It uses no proxy because the guard
-// would then check the address of the proxy. The guard checks each connection when it is
-// dialled. Later DNS changes do not affect an open connection, and net/http reuses it only for
-// the same scheme, host and port.
-func newRoundTripper(cfg Config) *http.Transport {
+// newDialer returns a dialer whose guard checks each connection when it is dialled. Later DNS
+// changes do not affect an open connection, and net/http reuses it only for the same scheme, host
+// and port.
+func newDialer(cfg Config) *dialer {
 	d := &dialer{tls: cfg.TLS.Clone()}
 	if d.tls == nil {
 		d.tls = &tls.Config{MinVersion: tls.VersionTLS12}
@@ -47,6 +46,12 @@ func newRoundTripper(cfg Config) *http.Transport {
 	}
 	d.Resolver = cfg.Resolver
 	d.ControlContext = guard(slices.Clone(cfg.AllowedNetworks))
+	return d
+}
+
+// newRoundTripper returns the client that makes the requests. It uses no proxy because the guard
+// would then check the address of the proxy.
+func newRoundTripper(cfg Config, d *dialer) *http.Transport {
 	return &http.Transport{
 		DialContext: d.plain, DialTLSContext: d.secure,
 		DisableCompression: true, MaxResponseHeaderBytes: maxAnswer,

@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -47,21 +48,15 @@ type received struct {
 	path   string
 }
 
-func newEndpoint(t testing.TB) *endpoint { return newEndpointOn(t, "127.0.0.1:0") }
-
-func newEndpointOn(t testing.TB, address string) *endpoint {
-	e := newUnstartedEndpoint(t, address)
+func newEndpoint(t testing.TB) *endpoint {
+	e := newUnstartedEndpoint(t)
 	e.StartTLS()
 	return e
 }
 
-func newUnstartedEndpoint(t testing.TB, address string) *endpoint {
+func newUnstartedEndpoint(t testing.TB) *endpoint {
 	e := &endpoint{answer: func(http.ResponseWriter, *http.Request) {}}
 	e.Server = httptest.NewUnstartedServer(e)
-	l, err := net.Listen("tcp", address)
-	require.NoError(t, err)
-	_ = e.Listener.Close()
-	e.Listener = l
 	e.Config.ErrorLog = log.New(io.Discard, "", 0)
 	t.Cleanup(e.Close)
 	return e
@@ -120,6 +115,7 @@ func newTransport(t testing.TB, cfg webhook.Config) *webhook.Transport {
 	t.Helper()
 	transport, err := webhook.New(cfg)
 	require.NoError(t, err)
+	transport.Confine(slices.Clone(cfg.Ports))
 	t.Cleanup(transport.CloseIdleConnections)
 	return transport
 }

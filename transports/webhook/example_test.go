@@ -32,7 +32,7 @@ func ExampleNew() {
 		OnGone: func(_ context.Context, d outbox.Delivery) {
 			fmt.Println("disable the endpoint of", d.TenantID)
 		},
-		AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
+		AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
 		Ports:           []int{portOf(server.URL)},
 		TLS:             &tls.Config{RootCAs: roots},
 	})
@@ -46,7 +46,8 @@ func ExampleNew() {
 	}
 	_, err = transport.Send(context.Background(), d)
 	fmt.Println(err)
-	d.Recipient = fmt.Sprintf("https://169.254.169.254:%d/latest/meta-data", portOf(server.URL))
+	// Every other internal address is refused, such as this one for the same server.
+	d.Recipient = fmt.Sprintf("https://0.0.0.0:%d/", portOf(server.URL))
 	_, err = transport.Send(context.Background(), d)
 	fmt.Println(err)
 	// Output:

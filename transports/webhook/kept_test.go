@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 	"sync"
 	"testing"
@@ -57,7 +56,7 @@ func (s *states) wait(t *testing.T, state http.ConnState, n int) {
 
 // newWatched returns an endpoint and the states of its connections.
 func newWatched(t *testing.T) (*endpoint, *states) {
-	e := newUnstartedEndpoint(t, "127.0.0.1:0")
+	e := newUnstartedEndpoint(t)
 	s := watch(e)
 	e.StartTLS()
 	return e, s
@@ -134,16 +133,16 @@ func TestIdleConnectionsAreBounded(t *testing.T) {
 
 // TestAKeptConnectionStaysWhereItWasChecked changes the address of a name while a connection is kept.
 func TestAKeptConnectionStaysWhereItWasChecked(t *testing.T) {
-	e := newEndpointOn(t, "127.0.0.2:0")
-	dns := newNameserver(t, "127.0.0.2")
+	e := newEndpoint(t)
+	dns := newNameserver(t, "127.0.0.1")
 	cfg := e.config()
 	cfg.IdleConnTimeout = time.Minute
 	cfg.Resolver = dns.resolver()
-	cfg.AllowedNetworks = []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}
+	cfg.AllowedNetworks = onlyLocalhost
 	transport := newTransport(t, cfg)
 	recipient := fmt.Sprintf("https://example.com:%d/", e.port())
 	require.NoError(t, send(t, transport, recipient))
-	dns.set("169.254.169.254")
+	dns.set("0.0.0.0")
 	require.NoError(t, send(t, transport, recipient))
 	transport.CloseIdleConnections()
 	require.Equal(t, "blocked_address", failure(t, send(t, transport, recipient)).Code)
@@ -177,7 +176,7 @@ func TestConnectionsThatEndpointsClose(t *testing.T) {
 }
 
 func TestSessionsAreResumed(t *testing.T) {
-	e := newEndpointOn(t, "127.0.0.1:0")
+	e := newEndpoint(t)
 	var resumed []bool
 	e.setAnswer(func(_ http.ResponseWriter, r *http.Request) { resumed = append(resumed, r.TLS.DidResume) })
 	transport := newTransport(t, e.config())
@@ -187,23 +186,20 @@ func TestSessionsAreResumed(t *testing.T) {
 	require.Equal(t, []bool{false, true, true}, resumed)
 }
 
-// TestSessionsStayAtTheirAddress moves a name to another address, where the server has the same keys and
-// could resume the session.
+// TestSessionsStayAtTheirAddress has two servers with the same name and keys, so that either could
+// resume the other's session.
 func TestSessionsStayAtTheirAddress(t *testing.T) {
-	first := newEndpointOn(t, "127.0.0.2:0")
-	second := newEndpointOn(t, fmt.Sprintf("127.0.0.3:%d", first.port()))
+	first, second := newEndpoint(t), newEndpoint(t)
 	var resumed []bool
 	for _, e := range []*endpoint{first, second} {
 		e.TLS.SetSessionTicketKeys([][32]byte{[32]byte([]byte(strings.Repeat("k", 32)))})
 		e.setAnswer(func(_ http.ResponseWriter, r *http.Request) { resumed = append(resumed, r.TLS.DidResume) })
 	}
-	dns := newNameserver(t, "127.0.0.2")
 	cfg := first.config()
-	cfg.Resolver = dns.resolver()
+	cfg.Ports = append(cfg.Ports, second.port())
 	transport := newTransport(t, cfg)
-	for _, address := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.2", "127.0.0.3"} {
-		dns.set(address)
-		require.NoError(t, send(t, transport, fmt.Sprintf("https://example.com:%d/", first.port())))
+	for _, e := range []*endpoint{first, second, first, second} {
+		require.NoError(t, send(t, transport, e.URL))
 	}
 	require.Equal(t, []bool{false, false, true, true}, resumed)
 }

@@ -81,7 +81,7 @@ func TestReachableAllowed(t *testing.T) {
 // TestNoProxy checks that no proxy is used, because the guard would check its address instead of the
 // endpoint's.
 func TestNoProxy(t *testing.T) {
-	require.Nil(t, newRoundTripper(Config{}).Proxy)
+	require.Nil(t, newRoundTripper(Config{}, newDialer(Config{})).Proxy)
 }
 
 func TestPlainHost(t *testing.T) {
@@ -143,4 +143,16 @@ func FuzzCheckHeaders(f *testing.F) {
 			t, errors.Is(err, connects), validName(name) && !invalidValue(value), "%q: %q: %v", name, value, err,
 		)
 	})
+}
+
+// TestGuard calls the dialer's check with addresses as the net package formats them. It dials nothing.
+func TestGuard(t *testing.T) {
+	check := newDialer(Config{}).ControlContext
+	for _, address := range []string{
+		"10.0.0.1:443", "169.254.169.254:80", "[::]:443", "[::1]:443", "[::1%lo]:443", "[fe80::1%eth0]:443",
+		"[fd00:ec2::254]:80", "[64:ff9b::7f00:1]:443", "[2002:7f00:1::]:443", "unparsable",
+	} {
+		require.ErrorIs(t, check(t.Context(), "tcp", address, nil), errBlocked, address)
+	}
+	require.NoError(t, check(t.Context(), "tcp", "[2606:4700::1111]:443", nil))
 }

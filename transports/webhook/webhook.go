@@ -223,7 +223,7 @@ func New(cfg Config) (*Transport, error) {
 		t.permanent[status] = true
 	}
 	if t.cfg.RoundTripper == nil {
-		t.own = newRoundTripper(t.cfg)
+		t.own = newRoundTripper(t.cfg, newDialer(t.cfg))
 		t.cfg.RoundTripper = t.own
 	}
 	return t, nil

@@ -12,9 +12,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/whatsapp"
 	"github.com/stretchr/testify/require"
@@ -188,9 +190,7 @@ func TestOneAttemptIsOneRequest(t *testing.T) {
 }
 
 func TestNothingWasSent(t *testing.T) {
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, closed.Close())
+	closed := testnet.Refusing(t)
 	d := newDouble(t)
 	unresolved := &http.Client{Transport: &http.Transport{DialContext: func(
 		context.Context, string, string,
@@ -198,10 +198,10 @@ func TestNothingWasSent(t *testing.T) {
 		return nil, &net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host", Name: "api.kapso.ai"}}
 	}}}
 	for name, cfg := range map[string]whatsapp.CloudConfig{
-		"refused":       {BaseURL: "http://" + closed.Addr().String()},
+		"refused":       {BaseURL: "http://" + closed},
 		"not TLS":       {BaseURL: strings.Replace(d.URL, "http:", "https:", 1)},
 		"no such host":  {Client: unresolved},
-		"proxy is away": {Client: &http.Client{Transport: &http.Transport{Proxy: proxyAt(closed.Addr().String())}}},
+		"proxy is away": {Client: &http.Client{Transport: &http.Transport{Proxy: proxyAt(closed)}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := at(t, cfg).Send(context.Background(), delivery)
@@ -235,39 +235,44 @@ func TestAClientThatDoesNotSayHowFarItGot(t *testing.T) {
 	require.NotContains(t, fmt.Sprintf("%+v %v", f, f.Err), recipient)
 }
 
+// TestTimeIsUp runs on a fake clock and an in-memory connection, so the request is always written
+// before its time is up.
 func TestTimeIsUp(t *testing.T) {
-	d := newDouble(t)
-	d.answers(hangs)
-	stuck := &http.Client{Transport: &http.Transport{DialContext: func(
-		ctx context.Context, _, _ string,
-	) (net.Conn, error) {
+	base := "http://" + testnet.Refusing(t)
+	stuck := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
-	}}}
-	impatient := &http.Client{Transport: &http.Transport{}, Timeout: 50 * time.Millisecond}
-	defer impatient.CloseIdleConnections()
+	}
+	silent := func(context.Context, string, string) (net.Conn, error) {
+		client, server := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		return client, nil
+	}
 	tests := []struct {
-		name    string
-		cfg     whatsapp.CloudConfig
-		limit   time.Duration // of the context
-		unknown bool
+		name          string
+		dial          func(context.Context, string, string) (net.Conn, error)
+		clientTimeout time.Duration
+		unknown       bool
 	}{
-		{"waiting for the answer", whatsapp.CloudConfig{BaseURL: d.URL}, 50 * time.Millisecond, true},
-		{"connecting", whatsapp.CloudConfig{Client: stuck}, 50 * time.Millisecond, false},
-		{"by the client's own clock", whatsapp.CloudConfig{BaseURL: d.URL, Client: impatient}, time.Minute, true},
+		{"waiting for the response", silent, 0, true},
+		{"connecting", stuck, 0, false},
+		{"by the client's own clock", silent, time.Second, true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(context.Background(), tt.limit)
-			defer cancel()
-			_, err := at(t, tt.cfg).Send(ctx, delivery)
-			f := failure(t, err)
-			require.Equal(t, policy.CategoryTimeout, f.Category)
-			require.Equal(t, "timeout", f.Code)
-			require.Equal(t, tt.unknown, f.OutcomeUnknown)
-			require.False(
-				t, errors.Is(err, context.DeadlineExceeded), "the processor would hold the outcome to be unknown",
-			)
+			synctest.Test(t, func(t *testing.T) {
+				client := &http.Client{Transport: &http.Transport{DialContext: tt.dial}, Timeout: tt.clientTimeout}
+				defer client.CloseIdleConnections()
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				_, err := at(t, whatsapp.CloudConfig{BaseURL: base, Client: client}).Send(ctx, delivery)
+				f := failure(t, err)
+				require.Equal(t, policy.CategoryTimeout, f.Category)
+				require.Equal(t, "timeout", f.Code)
+				require.Equal(t, tt.unknown, f.OutcomeUnknown)
+				require.False(t, errors.Is(err, context.DeadlineExceeded),
+					"the processor would take the outcome for unknown")
+			})
 		})
 	}
 }

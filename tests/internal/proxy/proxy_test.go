@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/proxy"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -202,11 +203,7 @@ func TestCutEndsADelay(t *testing.T) {
 }
 
 func TestTargetThatIsDown(t *testing.T) {
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, gone.Close())
-
-	requireTurnedAway(t, start(t, gone.Addr().String()))
+	requireTurnedAway(t, start(t, testnet.Refusing(t)))
 }
 
 func TestClose(t *testing.T) {

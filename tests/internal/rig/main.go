@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/mysqltest"
 	"github.com/gorm-outbox/outbox/tests/internal/pgtest"
 	"github.com/stretchr/testify/require"
@@ -77,6 +78,9 @@ func CreateDatabase(t testing.TB) string {
 // It fails when the tests leave goroutines behind that did not run before. In a process that
 // [Command] has started it runs that worker instead.
 func Main(m *testing.M, workers ...Worker) int {
+	if os.Getenv(serverEnv) == "" { // that server may have a host name
+		testnet.Offline()
+	}
 	if name := os.Getenv(workerEnv); name != "" {
 		return runWorker(name, workers)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/email/resend"
 	"github.com/stretchr/testify/require"
@@ -263,10 +264,7 @@ func TestNoAnswer(t *testing.T) {
 
 // What never had a connection was not sent, and need not count as unknown.
 func TestNoConnection(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, listener.Close())
-	_, err = newSender(t, "http://"+listener.Addr().String()).Send(context.Background(), message())
+	_, err := newSender(t, "http://"+testnet.Refusing(t)).Send(context.Background(), message())
 	requireFailure(t, err, policy.Transient, policy.Failure{Category: policy.CategoryNetwork, Code: "connect"})
 
 	untrusted := httptest.NewTLSServer(http.NotFoundHandler())

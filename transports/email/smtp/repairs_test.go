@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/email/smtp"
 	"github.com/stretchr/testify/require"
@@ -125,10 +127,8 @@ func TestLossOfTheConnectionIsTransient(t *testing.T) {
 			Category: policy.CategoryNetwork, Code: "connection_lost", OutcomeUnknown: unknown,
 		})
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, listener.Close())
-	_, err = plainSender(t, listener.Addr().(*net.TCPAddr).Port).Send(context.Background(), mail())
+	down := netip.MustParseAddrPort(testnet.Refusing(t))
+	_, err := plainSender(t, int(down.Port())).Send(context.Background(), mail())
 	requireFailure(t, err, policy.Transient, policy.Failure{Category: policy.CategoryNetwork, Code: "connect"})
 }
 

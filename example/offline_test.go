@@ -1,0 +1,5 @@
+package main
+
+import "github.com/gorm-outbox/outbox/internal/testnet"
+
+func init() { testnet.Offline() }

@@ -1,0 +1,5 @@
+package azure
+
+import "github.com/gorm-outbox/outbox/internal/testnet"
+
+func init() { testnet.Offline() }

@@ -1,0 +1,5 @@
+package nats_test
+
+import "github.com/gorm-outbox/outbox/internal/testnet"
+
+func init() { testnet.Offline() }

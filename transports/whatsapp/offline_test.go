@@ -1,0 +1,5 @@
+package whatsapp_test
+
+import "github.com/gorm-outbox/outbox/internal/testnet"
+
+func init() { testnet.Offline() }
