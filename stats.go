@@ -31,6 +31,9 @@ type TopicStats struct {
 	// RecentSent counts the recent records that were sent, except those that [Plugin].DeleteSent
 	// removed.
 	RecentSent int64 `json:"recent_sent"`
+	// RecentBounced counts the recent records that the provider reported as bounced; see
+	// [RecordReport].
+	RecentBounced int64 `json:"recent_bounced"`
 	// Rejected counts rejected records that have not been redriven or purged, except those that
 	// [TopicConfig].Before dropped.
 	Rejected int64 `json:"rejected"`
@@ -123,8 +126,9 @@ func Stats(db *gorm.DB) ([]TopicStats, error) {
 // Stats is like the function [Stats], for the plugin's table.
 func (p Plugin) Stats(db *gorm.DB) ([]TopicStats, error) { return p.stats(db, 0, true) }
 
-// Backlog is like [Stats] without Recent and RecentSent, which take most of its time while many
-// messages are enqueued. It leaves out topics whose messages have all been sent. It suits metrics.
+// Backlog is like [Stats] without the counts of recent records, which take most of its time while
+// many messages are enqueued. It leaves out topics whose messages have all been sent. It suits
+// metrics.
 func Backlog(db *gorm.DB) ([]TopicStats, error) { return Plugin{}.Backlog(db) }
 
 // Backlog is like the function [Backlog], for the plugin's table.

@@ -55,7 +55,8 @@ func install(db *gorm.DB) error {
 func wipe(db *gorm.DB) error {
 	return db.Migrator().DropTable(
 		&Order{}, &Product{}, &Pick{}, &OptOut{}, plugin.Table, plugin.Table+"_processed",
-		plugin.Table+"_lanes", plugin.Table+"_minutes", plugin.Table+"_operations")
+		plugin.Table+"_lanes", plugin.Table+"_minutes", plugin.Table+"_operations",
+		plugin.Table+"_workers")
 }
 
 func disconnect(db *gorm.DB) error {

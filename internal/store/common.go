@@ -60,10 +60,12 @@ WITH RECURSIVE t(topic) AS (
 )
 SELECT topic FROM t WHERE topic IS NOT NULL`,
 
-	// Counts the newest records by topic, and how many of them were sent.
+	// Counts the newest records by topic, and how many of them were sent and have bounced.
 	recentCountSQL: `
-WITH newest AS (SELECT topic, sent_at FROM {table} WHERE id >= ? ORDER BY id DESC LIMIT ?)
-SELECT topic, count(*), sum(CASE WHEN sent_at > ? THEN 1 ELSE 0 END) FROM newest GROUP BY topic`,
+WITH newest AS (SELECT topic, sent_at, report_status FROM {table} WHERE id >= ? ORDER BY id DESC LIMIT ?)
+SELECT topic, count(*), sum(CASE WHEN sent_at > ? THEN 1 ELSE 0 END),
+	sum(CASE WHEN report_status = 'bounced' THEN 1 ELSE 0 END)
+FROM newest GROUP BY topic`,
 
 	topTenantsSQL: `
 WITH newest AS (SELECT {tenant} AS tenant, topic, created_at, sent_at, dead_at FROM {table} ORDER BY id DESC LIMIT ?),
@@ -189,6 +191,9 @@ SELECT {due_at}, id FROM mark`,
 	tidyMinutesSQL:  `DELETE FROM {minutes} WHERE minute < ?`,
 	minutesSQL: `
 WITH m AS (SELECT minute, topic, sent, failed FROM {minutes} WHERE minute >= ?) SELECT * FROM m ORDER BY minute, topic`,
+
+	insertWorkerSQL: insertWorker, tidyWorkersSQL: tidyWorkers, workersSQL: selectWorkers,
+	lastAttemptsSQL: lastAttempts, lastMinutesSQL: lastMinutes,
 
 	returnTokensSQL: `
 UPDATE {lanes} SET tokens = tokens + ? * 1000000 WHERE topic = ? AND tenant_id = '' AND refilled_at IS NOT NULL`,

@@ -148,7 +148,7 @@ type table struct {
 }
 
 // tables returns the tables of an outbox: the records, the messages that consumers have processed,
-// the lanes, the attempts by minute, and the operations.
+// the lanes, the attempts by minute, the operations, and the processors.
 func (s *Store) tables() []table {
 	records, others := s.engine.tableOptions()
 	return []table{
@@ -157,6 +157,7 @@ func (s *Store) tables() []table {
 		{s.options.Table + "_lanes", lanesColumns, nil, others},
 		{s.options.Table + "_minutes", minutesColumns, nil, others},
 		{s.options.Table + "_operations", operationsColumns, nil, others},
+		{s.options.Table + "_workers", workersColumns, nil, others},
 	}
 }
 

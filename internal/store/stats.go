@@ -12,19 +12,20 @@ import (
 
 // TopicStats has the counts of a topic. The root package describes them in detail.
 type TopicStats struct {
-	Topic        string        // name of the topic
-	Due          int64         // pending and due now
-	Scheduled    int64         // pending and due later
-	Retrying     int64         // pending after an attempt
-	Processing   int64         // under a lease
-	LeaseExpired int64         // processing, with an expired lease
-	Recent       int64         // enqueued in the last hour
-	RecentSent   int64         // sent records among the recent ones
-	Rejected     int64         // permanently refused
-	Failed       int64         // without attempts left
-	Blocked      int64         // pending behind a dead record of their ordering key
-	BlockedKeys  int64         // ordering keys that a dead record blocks
-	OldestDue    time.Duration // how long the oldest due record has been due
+	Topic         string        // name of the topic
+	Due           int64         // pending and due now
+	Scheduled     int64         // pending and due later
+	Retrying      int64         // pending after an attempt
+	Processing    int64         // under a lease
+	LeaseExpired  int64         // processing, with an expired lease
+	Recent        int64         // enqueued in the last hour
+	RecentSent    int64         // sent records among the recent ones
+	RecentBounced int64         // those of them that the provider reported as bounced
+	Rejected      int64         // permanently refused
+	Failed        int64         // without attempts left
+	Blocked       int64         // pending behind a dead record of their ordering key
+	BlockedKeys   int64         // ordering keys that a dead record blocks
+	OldestDue     time.Duration // how long the oldest due record has been due
 
 	Failing         int64         // unfinished, and an attempt has failed
 	OldestFailing   time.Duration // how long ago the first of the failing records was first due
@@ -159,11 +160,12 @@ func (s *Store) countRecent(db *gorm.DB, found counts) error {
 	var all int64
 	err = collect(db, func(rows *sql.Rows) error {
 		var topic string
-		var recent, sent int64
-		err := rows.Scan(&topic, &recent, &sent)
+		var recent, sent, bounced int64
+		err := rows.Scan(&topic, &recent, &sent, &bounced)
 		t := found.of(topic)
 		t.Recent = recent
 		t.RecentSent = sent
+		t.RecentBounced = bounced
 		all += recent
 		return err
 	}, s.sql[recentCountSQL], from, found.limit, s.engine.param(begin))

@@ -37,6 +37,7 @@ func requireSchema(t *testing.T, db *gorm.DB, name string) {
 	require.True(t, migrator.HasTable(name+"_lanes"))
 	require.True(t, migrator.HasTable(name+"_minutes"))
 	require.True(t, migrator.HasTable(name+"_operations"))
+	require.True(t, migrator.HasTable(name+"_workers"))
 	for _, ending := range indexes {
 		require.True(t, migrator.HasIndex(name, name+ending), "index %s%s", name, ending)
 	}
@@ -141,7 +142,7 @@ func checkMigrationSQL(t *testing.T, db *gorm.DB) {
 	migrated := byHand
 	migrated.Table = "migrated"
 	require.NoError(t, migrated.Migrate(db))
-	for _, suffix := range []string{"", "_processed", "_lanes", "_minutes", "_operations"} {
+	for _, suffix := range []string{"", "_processed", "_lanes", "_minutes", "_operations", "_workers"} {
 		want := columns(t, db, "migrated"+suffix)
 		require.NotEmpty(t, want)
 		require.Equal(t, want, columns(t, db, "by_hand"+suffix))
