@@ -3,6 +3,7 @@ package outbox
 import (
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
 
@@ -20,8 +21,10 @@ import (
 //
 // ran reports whether fn ran successfully. If fn returns an error or panics, ConsumeOnce rolls back
 // the marker and the changes of fn to a savepoint, and returns the error or lets the panic
-// continue. The rest of the transaction stays usable. If two calls for the same message run at the
-// same time, one waits for the other.
+// continue. The rest of the transaction stays usable, unless the savepoint is lost, as it is after
+// a deadlock on MySQL. ConsumeOnce then rolls back the whole transaction, so that later statements
+// and the commit fail. If two calls for the same message run at the same time, one waits for the
+// other.
 //
 // ConsumeOnce returns [ErrNoTransaction] if tx is not a transaction, and [ErrInvalid] if consumer
 // or messageID is empty or longer than 200 characters. Markers are kept until
@@ -43,8 +46,13 @@ func (p Plugin) ConsumeOnce(
 	return in.consumeOnce(tx, "", consumer, messageID, fn)
 }
 
-// ConsumeOnceFor is like [ConsumeOnce] for a message of a tenant. On a sharded server, the marker
-// is then on the shard with the tenant's rows, so that fn and the marker commit as a whole.
+// ConsumeOnceFor is like [ConsumeOnce] for a message of a tenant. Two tenants can use the same
+// messageID for different messages. An empty tenantID stands for any tenant: a message counts as
+// consumed for all of them after ConsumeOnce, and for ConsumeOnce after any of them.
+//
+// A message of a tenant has two markers. On a sharded server they are on the shard with the
+// tenant's rows, so that they commit together with the changes of fn, and markers without a tenant
+// do not count.
 func ConsumeOnceFor(
 	tx *gorm.DB, tenantID, consumer, messageID string, fn func(tx *gorm.DB) error,
 ) (ran bool, err error) {
@@ -71,11 +79,8 @@ func (in *installation) consumeOnce(
 	if err := checkConsumption(consumer, messageID, fn); err != nil {
 		return false, err
 	}
-	// Always use a savepoint, even if the application disables nested transactions: a failed fn
-	// must not leave a marker in a transaction that continues.
-	outer := tx.Session(&gorm.Session{NewDB: true, Context: tx.Statement.Context})
-	outer.DisableNestedTransaction = false
-	err = outer.Transaction(func(inner *gorm.DB) error {
+	inner := tx.Session(&gorm.Session{NewDB: true, Context: tx.Statement.Context})
+	err = store.Savepoint(inner, func() error {
 		ran, err = in.store.MarkConsumed(inner, consumer, messageID, tenantID)
 		if err != nil || !ran {
 			return wrap("mark message as consumed", err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 
+	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
 
@@ -73,10 +74,13 @@ func (misusedRest) Validate() error {
 }
 
 // Consume is like Handle, for handlers that change the database: it calls fn in a transaction of
-// db, and only once for each message, as the function [ConsumeOnce] does for the consumer. What fn
-// changes with tx is committed together with the marker of the message:
+// db, and only once for each message, as [ConsumeOnceFor] does for the consumer and the tenant of
+// the message. What fn changes with tx is committed together with the marker of the message:
 //
 //	outbox.Mux(OrderPlaced.Consume(db, "warehouse", reserve))
+//
+// A message whose id is missing, or whose id or tenant cannot be stored, is rejected with the
+// category payload and the code bad_id.
 func (t MessageType[T]) Consume(
 	db *gorm.DB, consumer string, fn func(tx *gorm.DB, v T, d Delivery) error,
 ) Handler {
@@ -84,11 +88,25 @@ func (t MessageType[T]) Consume(
 		return t.Handle(nil)
 	}
 	return t.Handle(func(ctx context.Context, v T, d Delivery) error {
+		if err := checkIdentity(d); err != nil {
+			return err
+		}
 		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
-			_, err := ConsumeOnce(tx, consumer, d.MessageID, func(tx *gorm.DB) error {
-				return fn(tx, v, d)
-			})
+			_, err := ConsumeOnceFor(tx, d.TenantID, consumer, d.MessageID,
+				func(tx *gorm.DB) error { return fn(tx, v, d) })
 			return err
 		})
 	})
+}
+
+// checkIdentity returns the failure of a message for which no marker can be stored.
+func checkIdentity(d Delivery) error {
+	if lacksHeaders(d) {
+		return missingHeaders()
+	}
+	if d.MessageID == "" || checkText("id", d.MessageID, maxName) != nil ||
+		checkText("tenant", d.TenantID, maxName) != nil {
+		return &policy.Failure{Category: policy.CategoryPayload, Code: "bad_id"}
+	}
+	return nil
 }

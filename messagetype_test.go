@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
 )
 
 type placedV1 struct{ ID int }
@@ -157,5 +159,38 @@ func TestAProcessorRefusesAMuxWithoutTheTopic(t *testing.T) {
 	} {
 		err := ProcessorConfig{Transports: map[string]Transport{tt.topic: tt.transport}}.withDefaults().validate()
 		require.Equal(t, tt.refused, err != nil, "%s %v", tt.topic, err)
+	}
+}
+
+func TestOnlyAFaultOfTheMessageMakesAConsumerRejectIt(t *testing.T) {
+	consume := func(*gorm.DB, placedV1, Delivery) error { return errors.New("must not run") }
+	typed, err := Mux(placed.Consume(&gorm.DB{}, "stock", consume))
+	require.NoError(t, err)
+	untyped := Define[placedV1]("orders", "").Consume(&gorm.DB{}, "stock", consume)
+	long := strings.Repeat("x", maxName+1)
+	for name, tt := range map[string]struct {
+		handler Transport
+		d       Delivery
+		code    string
+	}{
+		"no headers":                 {typed, Delivery{}, "missing_headers"},
+		"no headers, a known topic":  {typed, Delivery{Topic: "orders"}, "missing_headers"},
+		"no headers, no type needed": {untyped, Delivery{Topic: "orders"}, "missing_headers"},
+		"a topic guessed wrongly": {
+			typed, Delivery{Topic: "prod.orders", Type: "placed.v1", MessageID: "1"}, "missing_headers",
+		},
+		"another topic": {typed, Delivery{
+			Topic: "stock", Type: "counted.v1", MessageID: "1", Headers: map[string]string{"outbox-topic": "stock"},
+		}, "unknown_type"},
+		"no id":         {typed, Delivery{Topic: "orders", Type: "placed.v1"}, "bad_id"},
+		"a long id":     {typed, Delivery{Topic: "orders", Type: "placed.v1", MessageID: long}, "bad_id"},
+		"a long tenant": {typed, Delivery{Topic: "orders", Type: "placed.v1", MessageID: "1", TenantID: long}, "bad_id"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tt.d.Payload = []byte("{}")
+			_, err := tt.handler.Send(t.Context(), tt.d)
+			require.Equal(t, tt.code, policy.FailureOf(err).Code)
+			require.Equal(t, tt.code == "missing_headers", policy.Classify(err) == policy.Transient)
+		})
 	}
 }

@@ -34,6 +34,10 @@ func Fallback(t Transport) Handler {
 // sends it. If workers may meet types that only newer workers know, pass a Fallback that returns a
 // transient error.
 //
+// A message from a broker that lacks the outbox's headers is not rejected, because the fault is in
+// the set-up of the producer or the subscription. Its failure is transient and has the code
+// missing_headers.
+//
 // Mux returns [ErrInvalid] if a type has two handlers or a handler is nil. [NewProcessor] refuses a
 // Mux for a topic without a handler.
 func Mux(handlers ...Handler) (Transport, error) {
@@ -71,7 +75,7 @@ func (h Handler) String() string {
 // Send calls the function of the handler.
 func (h Handler) Send(ctx context.Context, d Delivery) (string, error) {
 	if !h.fallback && h.route != (route{d.Topic, d.Type}) {
-		return "", unknownType()
+		return "", unhandled(d, h.serves(d.Topic))
 	}
 	return h.transport.Send(ctx, d)
 }
@@ -93,7 +97,7 @@ func (m *mux) Send(ctx context.Context, d Delivery) (string, error) {
 	if m.fallback != nil {
 		return m.fallback.Send(ctx, d)
 	}
-	return "", unknownType()
+	return "", unhandled(d, m.serves(d.Topic))
 }
 
 func (m *mux) serves(topic string) bool {
@@ -115,7 +119,24 @@ func serves(t Transport, topic string) bool {
 	return !ok || m.serves(topic)
 }
 
-// unknownType returns the failure of a message that has no handler.
-func unknownType() error {
+// topicHeader is the header in which the transports for brokers send the topic. Without it, a
+// consumer can only guess the topic from the subject or the routing key.
+const topicHeader = "outbox-topic"
+
+// unhandled returns the failure of a message that has no handler. served reports whether its topic
+// has handlers for other types.
+func unhandled(d Delivery, served bool) error {
+	if lacksHeaders(d) || !served && d.Headers[topicHeader] == "" {
+		return missingHeaders()
+	}
 	return &policy.Failure{Category: policy.CategoryPayload, Code: "unknown_type"}
+}
+
+// lacksHeaders reports whether a message has lost its headers on the way to a consumer.
+func lacksHeaders(d Delivery) bool { return d.MessageID == "" && d.Type == "" }
+
+func missingHeaders() error {
+	return &policy.Failure{
+		Category: policy.CategoryPayload, Code: "missing_headers", Class: policy.Transient,
+	}
 }

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"time"
 
 	"gorm.io/gorm"
@@ -8,12 +10,48 @@ import (
 
 // MarkConsumed records in tx that a consumer has processed a message, and reports whether this is
 // the first time.
+//
+// The primary key has no tenant, and cannot get one while earlier releases use the table. A message
+// of a tenant therefore has two markers. The one under its own id is the one that earlier releases
+// and calls without a tenant know, and it may belong to another tenant. The one under a hash of the
+// tenant and the id tells the tenants apart, also after the other has been purged.
 func (s *Store) MarkConsumed(
 	tx *gorm.DB, consumer, messageID, tenant string,
 ) (first bool, err error) {
-	marked := Session(tx.Statement.Context, tx).
-		Exec(s.sql[markConsumedSQL], consumer, messageID, tenant)
+	tx = Session(tx.Statement.Context, tx)
+	first, err = s.mark(tx, consumer, messageID, tenant)
+	if err != nil || tenant == "" {
+		return first, err
+	}
+	if !first {
+		if own, err := s.markedFor(tx, consumer, messageID, tenant); err != nil || own {
+			return false, err
+		}
+	}
+	hash := sha256.Sum256([]byte(tenant + "\x00" + messageID))
+	return s.mark(tx, consumer, "tenant:"+hex.EncodeToString(hash[:]), tenant)
+}
+
+// mark inserts a marker, and reports whether its key was free.
+func (s *Store) mark(tx *gorm.DB, consumer, id, tenant string) (bool, error) {
+	marked := tx.Exec(s.sql[markConsumedSQL], consumer, id, tenant)
 	return marked.RowsAffected == 1, marked.Error
+}
+
+const markedForTenant = `
+SELECT 1 FROM {processed} WHERE consumer = ? AND message_id = ? AND tenant_id IN (?, ?)`
+
+// markedFor reports whether a marker belongs to the tenant or has none.
+func (s *Store) markedFor(tx *gorm.DB, consumer, id, tenant string) (bool, error) {
+	none := ""
+	if s.sharded {
+		none = tenant // the transaction must stay on the tenant's shard
+	}
+	var found int
+	err := collectRow(
+		tx, s.names().Replace(markedForTenant), []any{consumer, id, tenant, none}, &found,
+	)
+	return found == 1, err
 }
 
 // PurgeConsumed deletes the marks that are older than olderThan and returns their number.

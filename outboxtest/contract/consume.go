@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync"
@@ -21,6 +22,9 @@ var consumeChecks = []check{
 	{"rolls back with the transaction", checkConsumeRollback},
 	{"lets one of many racers run", checkConsumeRace},
 	{"needs a transaction and sound ids", checkConsumeRefusals},
+	{"tells the messages of tenants apart", checkConsumeTenants},
+	{"undoes a failure after its context has ended", checkConsumeEndedContext},
+	{"ends a transaction whose savepoint is lost", checkConsumeLostSavepoint},
 	{"markers can be purged", checkPurgeConsumed},
 }
 
@@ -170,4 +174,78 @@ func checkPurgeConsumed(t *testing.T, db *gorm.DB) {
 	require.True(t, ran, "a message is consumed again after its marker was purged")
 	_, err = outbox.PurgeConsumed(db, 0)
 	require.ErrorIs(t, err, outbox.ErrInvalid)
+}
+
+func checkConsumeTenants(t *testing.T, db *gorm.DB) {
+	installInShop(t, db)
+	var ran bool
+	handler := outbox.Define[int]("orders", "placed").Consume(db, "stock",
+		func(*gorm.DB, int, outbox.Delivery) error { ran = true; return nil })
+	runs := func(tenant, id string) bool {
+		ran = false
+		_, err := handler.Send(t.Context(), outbox.Delivery{
+			Topic: "orders", Type: "placed", TenantID: tenant, MessageID: id, Payload: []byte("7"),
+		})
+		require.NoError(t, err)
+		return ran
+	}
+	markers := func() *gorm.DB {
+		return table.Plain(db).Table(table.Locate(db, outbox.Plugin{}).Table + "_processed")
+	}
+	for _, tenant := range []string{"acme", "globex", "Acme"} {
+		require.True(t, runs(tenant, "1001"), tenant)
+		require.False(t, runs(tenant, "1001"), tenant)
+	}
+	require.False(t, runs("", "1001"), "a call without a tenant finds the marker of any")
+
+	require.NoError(t, markers().Where("message_id = ?", "1001").Delete(nil).Error)
+	require.False(t, runs("globex", "1001"), "the oldest marker is purged, but not its own")
+
+	for id, tenant := range map[string]string{"old": "", "old of acme": "acme"} {
+		require.NoError(t, markers().Create(map[string]any{
+			"consumer": "stock", "message_id": id, "tenant_id": tenant, "processed_at": time.Now(),
+		}).Error)
+		require.False(t, runs("acme", id), "a marker of an earlier release counts")
+	}
+	require.True(t, runs("globex", "old of acme"))
+}
+
+func checkConsumeEndedContext(t *testing.T, db *gorm.DB) {
+	installInShop(t, db)
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		_, err := outbox.ConsumeOnce(tx.WithContext(ctx), "credits", "m1", func(*gorm.DB) error {
+			cancel()
+			return ctx.Err()
+		})
+		require.ErrorIs(t, err, context.Canceled)
+		return nil
+	}))
+	ran, err := consume(db, "credits", "m1", 1, fine)
+	require.NoError(t, err)
+	require.True(t, ran, "the marker is undone")
+}
+
+// checkConsumeLostSavepoint ends the transaction behind the back of the driver, as MySQL does to
+// the victim of a deadlock. The handler reports that, or hides it.
+func checkConsumeLostSavepoint(t *testing.T, db *gorm.DB) {
+	installInShop(t, db)
+	for _, result := range []error{errTest, nil} {
+		err := db.Transaction(func(tx *gorm.DB) error {
+			ran, err := outbox.ConsumeOnce(tx, "credits", "m1", func(tx *gorm.DB) error {
+				require.NoError(t, tx.Exec("ROLLBACK").Error)
+				return result
+			})
+			require.Error(t, err)
+			require.False(t, ran)
+			_, err = outbox.ConsumeOnce(tx, "credits", "m2", func(*gorm.DB) error { return errTest })
+			require.Error(t, err)
+			return nil
+		})
+		require.Error(t, err, "the commit must not report success")
+	}
+	ran, err := consume(db, "credits", "m2", 1, fine)
+	require.NoError(t, err)
+	require.True(t, ran, "no marker is committed without its effect")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
+	"gorm.io/driver/mysql"
 	"gorm.io/gorm"
 )
 
@@ -160,4 +161,30 @@ func aDeadlockOfTheCallersIsReported(t *testing.T, database newDatabase) {
 	}
 	errs := []error{err, rig.Wait(t, "the other call ends", waited)}
 	require.ElementsMatch(t, []uint16{0, 1213}, []uint16{number(errs[0]), number(errs[1])}, "%v", errs)
+}
+
+// After a deadlock the server has ended the transaction, and would commit each later statement.
+func TestADeadlockInsideConsumeOnceEndsTheTransaction(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		db := rig.OpenGorm(t, mysql.Open(database(t)), gorm.Config{})
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		count(t, db, 50)
+		other := rig.Begin(t, db)
+		rig.Exec(t, other, "DELETE FROM seq WHERE seq > 2") // the smaller transaction is the victim
+		var waiting sync.WaitGroup
+		defer waiting.Wait()
+		err := db.Transaction(func(tx *gorm.DB) error {
+			_, err := outbox.ConsumeOnce(tx, "stock", "m1", func(tx *gorm.DB) error {
+				rig.Exec(t, tx, "DELETE FROM seq WHERE seq = 1")
+				waiting.Go(func() { other.Exec("DELETE FROM seq WHERE seq = 1") })
+				return tx.Exec("DELETE FROM seq WHERE seq = 50").Error
+			})
+			require.EqualValues(t, 1213, number(err))
+			_, err = outbox.ConsumeOnce(tx, "stock", "m2", func(*gorm.DB) error { return errors.New("later") })
+			require.Error(t, err)
+			return nil
+		})
+		require.Error(t, err)
+		require.Zero(t, rig.Count(t, db, "outbox_processed"))
+	})
 }
