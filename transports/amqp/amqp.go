@@ -34,6 +34,9 @@ import (
 // The message id and the type are sent as the properties message-id and type.
 const HeaderTenant = "outbox-tenant"
 
+// HeaderTopic is the header with the topic of a message in the outbox, whatever its routing key is.
+const HeaderTopic = "outbox-topic"
+
 // attributePrefix precedes the names of CloudEvents attributes in AMQP headers.
 const attributePrefix = "cloudEvents_"
 
@@ -167,21 +170,11 @@ func New(cfg Config) (*Transport, error) {
 // Send publishes the message as persistent, and waits until the broker confirms it.
 // The external id is always empty because AMQP returns none.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
-	if err := ctx.Err(); err != nil {
-		return "", err
-	}
-	j, err := t.job(ctx, d)
+	results, err := t.SendBatch(ctx, []outbox.Delivery{d})
 	if err != nil {
 		return "", err
 	}
-	s, err := t.session(ctx)
-	if err != nil {
-		return "", err
-	}
-	if err := s.submit(j); err != nil {
-		return "", err
-	}
-	return "", t.noteLogin(s, s.await(j))
+	return "", results[0].Err
 }
 
 // noteLogin returns err. If it may be due to an access token, the next message logs in again.
@@ -194,16 +187,14 @@ func (t *Transport) noteLogin(s *session, err error) error {
 
 // job is one attempt to publish a message.
 type job struct {
-	ctx    context.Context // the context of the attempt
 	key    string
 	msg    client.Publishing
 	result chan error // has a buffer of one, so that the worker never waits
 	to     string     // the exchange
 	must   bool       // a queue must want the message
-	others []*job     // published with it on the same channel; see SendBatch
 }
 
-func (t *Transport) job(ctx context.Context, d outbox.Delivery) (*job, error) {
+func (t *Transport) job(d outbox.Delivery) (*job, error) {
 	w, err := wire.Encode(t.cfg.Format, d)
 	if err != nil {
 		return nil, err
@@ -219,10 +210,11 @@ func (t *Transport) job(ctx context.Context, d outbox.Delivery) (*job, error) {
 	for name, value := range w.Attributes {
 		headers[attributePrefix+name] = value
 	}
+	headers[HeaderTopic] = d.Topic
 	if d.TenantID != "" {
 		headers[HeaderTenant] = d.TenantID
 	}
-	j := &job{ctx: ctx, to: t.cfg.Exchange, key: key, must: t.cfg.Unroutable != Drop,
+	j := &job{to: t.cfg.Exchange, key: key, must: t.cfg.Unroutable != Drop,
 		result: make(chan error, 1),
 		msg: client.Publishing{
 			MessageId: d.MessageID, Type: d.Type, Timestamp: d.EnqueuedAt,

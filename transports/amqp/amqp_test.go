@@ -49,11 +49,12 @@ func newTransport(t testing.TB, cfg amqp.Config) *amqp.Transport {
 }
 
 func TestContract(t *testing.T) {
-	testContract(t, func(transport *amqp.Transport) outbox.Transport { return transport })
+	testContract(t, amqp.DefaultChannels, func(transport *amqp.Transport) outbox.Transport { return transport })
 }
 
 func TestContractOfBatches(t *testing.T) {
-	testContract(t, func(transport *amqp.Transport) outbox.Transport {
+	// With one channel, a fault meets the batch, and not the opening of another channel.
+	testContract(t, 1, func(transport *amqp.Transport) outbox.Transport {
 		batch, err := outbox.Batch(outbox.BatchConfig{Size: 100}, transport.SendBatch)
 		require.NoError(t, err)
 		return batch
@@ -61,7 +62,7 @@ func TestContractOfBatches(t *testing.T) {
 }
 
 // testContract checks what wrap makes of a transport.
-func testContract(t *testing.T, wrap func(*amqp.Transport) outbox.Transport) {
+func testContract(t *testing.T, channels int, wrap func(*amqp.Transport) outbox.Transport) {
 	t.Helper()
 	b := theBroker(t)
 	transporttest.Run(t, transporttest.Case{
@@ -81,7 +82,7 @@ func testContract(t *testing.T, wrap func(*amqp.Transport) outbox.Transport) {
 			behave("any", "")
 			proxy := transporttest.NewProxy(t, b.addr())
 			transport := newTransport(t, amqp.Config{
-				URL: b.url(proxy.Addr()), Exchange: "contract",
+				URL: b.url(proxy.Addr()), Exchange: "contract", Channels: channels,
 				RoutingKey: func(outbox.Delivery) string { return key.Load().(string) },
 				Format: wire.FormatFunc(func(d outbox.Delivery) (wire.Wire, error) {
 					w, err := wire.Payload.Encode(d)
@@ -96,6 +97,14 @@ func testContract(t *testing.T, wrap func(*amqp.Transport) outbox.Transport) {
 				Fail:   func() { proxy.Pass(); behave("full", "") },
 				Hang:   func() { behave("any", ""); proxy.Hold() },
 				Keys:   func() []string { return seen.get("contract") },
+				Batch: &transporttest.BatchFaults{
+					Copies: func(d outbox.Delivery) int {
+						return strings.Count(strings.Join(seen.get("contract"), " ")+" ", d.MessageID+" ")
+					},
+					Disconnect: func(*outbox.Delivery) { proxy.Break(0) },
+					Truncate:   func(*outbox.Delivery) { proxy.Break(10) },
+					Refuse:     func(d *outbox.Delivery) { d.Payload = []byte(`"` + strings.Repeat("x", maxMessage) + `"`) },
+				},
 			}
 		},
 	})
@@ -141,7 +150,7 @@ func TestWhatIsOnTheWire(t *testing.T) {
 	require.True(t, m.Timestamp.Equal(order.EnqueuedAt))
 	require.JSONEq(t, `{"note":"for Ana only"}`, string(m.Body))
 	require.Equal(t, client.Table{
-		"outbox-tenant": "shop", "traceparent": "00-1-2-01",
+		"outbox-topic": "orders", "outbox-tenant": "shop", "traceparent": "00-1-2-01",
 		"cloudEvents_id": order.MessageID, "cloudEvents_type": order.Type, "cloudEvents_source": "https://shop.example",
 		"cloudEvents_specversion": "1.0", "cloudEvents_time": "2026-11-30T12:00:00Z", "cloudEvents_tenantid": "shop",
 	}, m.Headers)

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
@@ -8,7 +9,8 @@ import (
 )
 
 // Delivery returns a message of a [Transport] as its receiver needs it, with the payload as it was
-// sent. The Topic is the routing key without the type, as with the default of Config.RoutingKey.
+// sent. If an earlier release sent it without [HeaderTopic], the Topic is the routing key without
+// the type.
 func Delivery(msg client.Delivery) outbox.Delivery {
 	headers := make(map[string]string, len(msg.Headers))
 	for name, value := range msg.Headers {
@@ -17,8 +19,8 @@ func Delivery(msg client.Delivery) outbox.Delivery {
 		}
 	}
 	return outbox.Delivery{
-		Topic: strings.TrimSuffix(msg.RoutingKey, "."+msg.Type), MessageID: msg.MessageId,
-		Type: msg.Type, TenantID: headers[HeaderTenant], Payload: msg.Body, Headers: headers,
-		Attempt: 1, EnqueuedAt: msg.Timestamp,
+		Topic:     cmp.Or(headers[HeaderTopic], strings.TrimSuffix(msg.RoutingKey, "."+msg.Type)),
+		MessageID: msg.MessageId, Type: msg.Type, TenantID: headers[HeaderTenant],
+		Payload: msg.Body, Headers: headers, Attempt: 1, EnqueuedAt: msg.Timestamp,
 	}
 }

@@ -22,3 +22,8 @@ func TestDelivery(t *testing.T) {
 		},
 	}))
 }
+
+func TestDeliveryPrefersTheTopicInTheHeader(t *testing.T) {
+	msg := client.Delivery{RoutingKey: "warehouse", Headers: client.Table{amqp.HeaderTopic: "orders"}}
+	require.Equal(t, "orders", amqp.Delivery(msg).Topic)
+}

@@ -23,7 +23,7 @@ const (
 // context ends.
 type session struct {
 	conn    *client.Connection
-	jobs    chan *job
+	groups  chan group
 	gone    chan *client.Error // closed with the connection
 	blocked atomic.Bool        // the broker currently accepts no messages
 	expired atomic.Bool        // the broker refuses the access token
@@ -108,7 +108,7 @@ func (t *Transport) dial(ctx context.Context) (*client.Connection, error) {
 
 func newSession(conn *client.Connection, channels int) *session {
 	s := &session{
-		conn: conn, jobs: make(chan *job), gone: conn.NotifyClose(make(chan *client.Error, 1)),
+		conn: conn, groups: make(chan group), gone: conn.NotifyClose(make(chan *client.Error, 1)),
 	}
 	blocked := conn.NotifyBlocked(make(chan client.Blocking, 1))
 	s.running.Add(1 + channels)
@@ -133,37 +133,19 @@ func (s *session) close() {
 	s.running.Wait()
 }
 
-// submit passes the job to a worker.
-func (s *session) submit(j *job) error {
+// submit passes a group to a worker.
+func (s *session) submit(g group) error {
 	if s.blocked.Load() {
 		return network("blocked")
 	}
 	select {
-	case s.jobs <- j:
+	case s.groups <- g:
 		return nil
 	case <-s.gone:
 		return network("disconnected")
-	case <-j.ctx.Done():
+	case <-g.ctx.Done():
 		return unsent("busy")
 	}
-}
-
-// await waits for the result of a job.
-func (s *session) await(j *job) error {
-	select {
-	case err := <-j.result:
-		return err
-	case <-j.ctx.Done():
-		return unanswered(j.ctx)
-	}
-}
-
-// channel is a channel of the broker. It publishes one message at a time, because a returned
-// message does not identify the publishing that it belongs to.
-type channel struct {
-	*client.Channel
-	returns chan client.Return
-	closes  chan *client.Error
 }
 
 func (s *session) work() {
@@ -172,45 +154,35 @@ func (s *session) work() {
 		select {
 		case <-s.gone:
 			return
-		case j := <-s.jobs:
-			ch = s.serve(ch, j)
+		case g := <-s.groups:
+			ch = s.serve(ch, g)
 		}
 	}
 }
 
-// serve publishes a job on ch, or on a new channel if ch is closed. It returns the channel, or nil
-// if the channel cannot be used again.
-func (s *session) serve(ch *channel, j *job) *channel {
-	if ch == nil || ch.IsClosed() {
-		var err error
-		if ch, err = s.open(); err != nil {
-			for _, failed := range append(j.others, j) {
-				failed.result <- channelFailure(err)
+// serve publishes each job of a group at most once, on ch or, if that is closed, on a new channel.
+// It returns the channel, or nil if the channel cannot be used again.
+func (s *session) serve(ch *channel, g group) *channel {
+	for len(g.jobs) > 0 {
+		if g.ctx.Err() != nil {
+			g.fail(unsent("busy"))
+			break
+		}
+		if ch == nil || ch.IsClosed() {
+			var err error
+			if ch, err = s.open(); err != nil {
+				g.fail(channelFailure(err))
+				return nil
 			}
-			return nil
+			continue // opening takes time
+		}
+		g.jobs = ch.publish(g.ctx, g.jobs)
+		if ch.spoiled {
+			_ = ch.Close() // a late response would be assigned to the next message
+			ch = nil
 		}
 	}
-	if j.ctx.Err() != nil { // the attempt has ended
-		j.result <- unsent("busy")
-		return ch
-	}
-	if len(j.others) > 0 {
-		return ch.publishAll(j)
-	}
-	confirm, err := ch.PublishWithDeferredConfirm(j.to, j.key, j.must, false, j.msg)
-	if err != nil {
-		j.result <- publishFailure(err)
-		return nil
-	}
-	select {
-	case <-confirm.Done():
-		j.result <- ch.verdict(j, confirm.Acked())
-		return ch
-	case <-j.ctx.Done():
-		// A late response on this channel would be assigned to the next message.
-		_ = ch.Close()
-		return nil
-	}
+	return ch
 }
 
 func (s *session) open() (*channel, error) {
@@ -224,28 +196,4 @@ func (s *session) open() (*channel, error) {
 		closes:  raw.NotifyClose(make(chan *client.Error, 1)),
 	}
 	return ch, raw.Confirm(false)
-}
-
-// verdict returns the result of j after the broker has confirmed the message. If the broker
-// returned the message or closed the channel, that notification has already arrived.
-func (ch *channel) verdict(j *job, acked bool) error {
-	select {
-	case r, ok := <-ch.returns:
-		if ok {
-			return brokerFailure(int(r.ReplyCode))
-		}
-	default:
-	}
-	if acked {
-		return nil
-	}
-	select {
-	case e, ok := <-ch.closes:
-		if ok && e != nil && e.Server {
-			return brokerFailure(e.Code)
-		}
-		return unknown("disconnected")
-	default:
-		return nacked(j.to)
-	}
 }

@@ -2,7 +2,9 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,7 +15,7 @@ import (
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: 1000}, kafkaTransport.SendBatch)
 //
 // If a broker refuses a batch of records, SendBatch produces each of them again, alone, as Send
-// does.
+// does. If ctx ends, only the messages without an acknowledgement have an unknown outcome.
 func (t *Transport) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {
@@ -39,19 +41,8 @@ func (t *Transport) SendBatch(
 	if err := t.reach(ctx); err != nil {
 		return nil, err
 	}
-	produced, err := t.produceAll(ctx, records)
-	if err != nil {
-		t.reached.Store(false)
-		return nil, failure(ctx, err)
-	}
-	failed := map[*kgo.Record]error{} // the results have another order
-	for _, p := range produced {
-		if p.Err != nil {
-			failed[p.Record] = p.Err
-		}
-	}
-	for n, i := range of {
-		results[i] = t.result(ctx, &ds[i], records[n], failed[records[n]])
+	for n, err := range t.produceAll(ctx, records) {
+		results[of[n]] = t.result(ctx, &ds[of[n]], records[n], err)
 	}
 	return results, nil
 }
@@ -63,6 +54,8 @@ func (t *Transport) result(
 	switch {
 	case err == nil:
 		r.ExternalID = externalID(record)
+	case batchRefused(err) && ctx.Err() != nil:
+		r.Err = failure(ctx, errNotSent)
 	case batchRefused(err):
 		r.ExternalID, r.Err = t.Send(ctx, *d)
 	default:
@@ -74,24 +67,35 @@ func (t *Transport) result(
 	return r
 }
 
-// produceAll is produce for several records.
-func (t *Transport) produceAll(
-	ctx context.Context, records []*kgo.Record,
-) (kgo.ProduceResults, error) {
+// produceAll is produce for several records. It returns the error of each, which is Canceled for
+// those that the client has not finished.
+func (t *Transport) produceAll(ctx context.Context, records []*kgo.Record) []error {
 	if err := t.sending.Acquire(ctx, 1); err != nil {
-		return nil, errNotSent
+		return slices.Repeat([]error{errNotSent}, len(records))
 	}
-	done := make(chan kgo.ProduceResults, 1)
+	var mu sync.Mutex
+	errs := slices.Repeat([]error{context.Canceled}, len(records))
+	open := len(records)
+	waiting, finished := context.WithCancel(ctx)
+	defer finished()
 	go func() {
-		defer t.sending.Release(1)
-		done <- t.cfg.Client.ProduceSync(ctx, records...)
+		for n, record := range records {
+			t.cfg.Client.Produce(ctx, record, func(_ *kgo.Record, err error) {
+				mu.Lock()
+				defer mu.Unlock()
+				errs[n] = err
+				if open--; open == 0 {
+					t.sending.Release(1)
+					finished()
+				}
+			})
+		}
+		_ = t.cfg.Client.Flush(waiting) // only ends the client's linger; errs has the results
 	}()
-	select {
-	case results := <-done:
-		return results, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	<-waiting.Done()
+	mu.Lock()
+	defer mu.Unlock()
+	return slices.Clone(errs)
 }
 
 // externalID returns partition:offset of a produced record.

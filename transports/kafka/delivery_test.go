@@ -29,3 +29,8 @@ func TestDelivery(t *testing.T) {
 		Attempt: 1, EnqueuedAt: at,
 	}, kafka.Delivery(record))
 }
+
+func TestDeliveryPrefersTheTopicInTheHeader(t *testing.T) {
+	record := &kgo.Record{Topic: "prod.orders", Headers: []kgo.RecordHeader{{Key: kafka.HeaderTopic, Value: []byte("orders")}}}
+	require.Equal(t, "orders", kafka.Delivery(record).Topic)
+}

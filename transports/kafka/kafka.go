@@ -28,6 +28,7 @@ import (
 // binary mode, the CloudEvents attributes. Type and tenant are omitted if they are empty.
 const (
 	HeaderMessageID = "outbox-message-id" // consumers deduplicate on it
+	HeaderTopic     = "outbox-topic"      // the topic in the outbox, whatever it is in Kafka
 	HeaderType      = "outbox-type"
 	HeaderTenant    = "outbox-tenant"
 )

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -155,7 +156,37 @@ func testContract(t *testing.T, wrap func(*kafka.Transport) outbox.Transport) {
 				Fail:   func() { behave(answer(kerr.TopicAuthorizationFailed)) },
 				Hang:   func() { behave(); proxy.Hold() },
 				Keys:   s.keys,
+				Batch: &transporttest.BatchFaults{
+					Copies:     func(d outbox.Delivery) int { return copies(t, c, d) },
+					Disconnect: func(*outbox.Delivery) { proxy.Break(0) },
+					Truncate:   func(*outbox.Delivery) { proxy.Break(10) },
+					Stall: func(d *outbox.Delivery) {
+						d.Topic = "leaderless"
+						behave(kfake.Fault{Topic: d.Topic, Err: kerr.LeaderNotAvailable, Count: -1})
+					},
+					Refuse: func(d *outbox.Delivery) { d.Payload = []byte(`"` + strings.Repeat("x", 2<<20) + `"`) },
+				},
 			}
 		},
 	})
+}
+
+// copies counts the records of a message in the topic orders.
+func copies(t *testing.T, c *kfake.Cluster, d outbox.Delivery) (n int) {
+	var left int64
+	for _, partition := range c.PartitionInfos("orders") {
+		left += partition.HighWatermark
+	}
+	consumer := connect(t, c.ListenAddrs()[0], kgo.ConsumeTopics("orders"))
+	defer consumer.Close()
+	for left > 0 {
+		fetches := consumer.PollFetches(t.Context())
+		require.NoError(t, fetches.Err())
+		for _, record := range fetches.Records() {
+			if left--; kafka.Delivery(record).MessageID == d.MessageID {
+				n++
+			}
+		}
+	}
+	return n
 }

@@ -20,7 +20,7 @@ type block struct {
 // newBlock returns a block with room for n usual records.
 func newBlock(n int) *block {
 	return &block{
-		make([]kgo.Record, 0, n), make([]kgo.RecordHeader, 0, 5*n), make([]byte, 0, 128*n),
+		make([]kgo.Record, 0, n), make([]kgo.RecordHeader, 0, 6*n), make([]byte, 0, 160*n),
 	}
 }
 
@@ -53,7 +53,7 @@ func (b *block) headersOf(d *outbox.Delivery, w wire.Wire) []kgo.RecordHeader {
 	begin := len(b.headers)
 	for _, own := range [...][2]string{
 		{"content-type", w.ContentType}, {HeaderMessageID, d.MessageID}, {HeaderTenant, d.TenantID},
-		{HeaderType, d.Type},
+		{HeaderTopic, d.Topic}, {HeaderType, d.Type},
 	} {
 		if own[1] != "" {
 			b.addHeader(own[0], own[1])

@@ -29,6 +29,7 @@ func TestWhatIsOnTheWire(t *testing.T) {
 		headers[h.Key] = string(h.Value)
 	}
 	require.Equal(t, map[string]string{
+		"outbox-topic":      "orders",
 		"outbox-message-id": order.MessageID, "outbox-type": order.Type, "outbox-tenant": "shop",
 		"content-type": "application/json", "traceparent": "00-1-2-01",
 		"ce_id": order.MessageID, "ce_type": order.Type, "ce_source": "https://shop.example", "ce_specversion": "1.0",

@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"math/rand/v2"
@@ -12,7 +13,8 @@ import (
 )
 
 // Delivery returns a message of a [Transport] as its receiver needs it, with the payload as it was
-// sent. The Topic is the subject without the type, as with the default of Config.Subject.
+// sent. If an earlier release sent it without [HeaderTopic], the Topic is the subject without the
+// type.
 func Delivery(msg jetstream.Msg) outbox.Delivery {
 	header := msg.Headers()
 	d := outbox.Delivery{
@@ -20,7 +22,7 @@ func Delivery(msg jetstream.Msg) outbox.Delivery {
 		TenantID: header.Get(HeaderTenant), ProviderKey: header.Get(jetstream.MsgIDHeader),
 		Payload: msg.Data(), Headers: map[string]string{}, Attempt: 1,
 	}
-	d.Topic = strings.TrimSuffix(msg.Subject(), "."+d.Type)
+	d.Topic = cmp.Or(header.Get(HeaderTopic), strings.TrimSuffix(msg.Subject(), "."+d.Type))
 	for name := range header {
 		d.Headers[name] = header.Get(name)
 	}
@@ -42,6 +44,9 @@ func Delivery(msg jetstream.Msg) outbox.Delivery {
 // It returns the error of handler, for the log, or else that of the answer. If the answer is lost,
 // the server sends the message again, so handlers must recognise it, as MessageType.Consume does.
 // Set the AckWait of the consumer to more than the handler takes.
+//
+// The server sends later messages while one waits for its retry. To keep the order of ordering
+// keys, set the MaxAckPending of the consumer to 1.
 func Consume(
 	ctx context.Context, msg jetstream.Msg, handler outbox.Transport, b policy.Backoff,
 ) error {

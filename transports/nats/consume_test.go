@@ -59,3 +59,35 @@ func TestConsume(t *testing.T) {
 		return err == nil && info.NumAckPending == 0 && info.NumPending == 0
 	}, 20*time.Second, 10*time.Millisecond, "the server keeps none of them")
 }
+
+// The first message fails once. With MaxAckPending of 1, the second waits for it.
+func TestConsumeKeepsTheTopicAndTheOrder(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	stream(t, js)
+	transport := newTransport(t, nats.Config{
+		JetStream: js, Subject: func(outbox.Delivery) string { return "orders.prod.all" },
+	})
+	for _, id := range []string{"first", "second"} {
+		d := order
+		d.MessageID, d.ProviderKey = id, id
+		_, err := transport.Send(t.Context(), d)
+		require.NoError(t, err)
+	}
+	consumer, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{MaxAckPending: 1})
+	require.NoError(t, err)
+	var seen []string
+	handler := outbox.Define[any](order.Topic, order.Type).Handle(
+		func(_ context.Context, _ any, d outbox.Delivery) error {
+			if seen = append(seen, d.MessageID); len(seen) == 1 {
+				return errors.New("down")
+			}
+			return nil
+		})
+	soon := policy.Backoff{Base: 50 * time.Millisecond, Max: 50 * time.Millisecond}
+	for i := range 3 {
+		msg, err := consumer.Next(jetstream.FetchMaxWait(20 * time.Second))
+		require.NoError(t, err)
+		require.Equal(t, i > 0, nats.Consume(t.Context(), msg, handler, soon) == nil)
+	}
+	require.Equal(t, []string{"first", "first", "second"}, seen)
+}

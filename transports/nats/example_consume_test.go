@@ -12,8 +12,9 @@ import (
 
 // receive passes the messages of a stream to handler until ctx ends.
 func receive(ctx context.Context, orders jetstream.Consumer, handler outbox.Transport) error {
+	handling := context.WithoutCancel(ctx) // what has arrived is handled after ctx ends
 	receiving, err := orders.Consume(func(msg jetstream.Msg) {
-		if err := nats.Consume(ctx, msg, handler, policy.Backoff{}); err != nil {
+		if err := nats.Consume(handling, msg, handler, policy.Backoff{}); err != nil {
 			log.Println("message", nats.Delivery(msg).MessageID, "failed:", policy.FailureOf(err).Category)
 		}
 	})

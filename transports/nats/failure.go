@@ -23,7 +23,7 @@ const (
 	codeServerFull      = jetstream.ErrorCode(10023) // the server has reached its limit
 	codeMemoryFull      = jetstream.ErrorCode(10028)
 	codeStorageFull     = jetstream.ErrorCode(10047)
-	codeMessageTooLarge = jetstream.JSErrCodeStreamMessageExceedsMaximum
+	codeMessageTooLarge = jetstream.ErrorCode(10054)
 	codeStoreFailed     = jetstream.ErrorCode(10077) // the description contains the reason
 	codeHeadersTooLarge = jetstream.ErrorCode(10097)
 	codeSealed          = jetstream.ErrorCode(10109) // the stream accepts no more messages

@@ -38,6 +38,7 @@ import (
 // and Nats-Msg-Id. Type and tenant are omitted if they are empty.
 const (
 	HeaderMessageID = "outbox-message-id" // consumers deduplicate on it
+	HeaderTopic     = "outbox-topic"      // the topic in the outbox, whatever the subject is
 	HeaderType      = "outbox-type"
 	HeaderTenant    = "outbox-tenant"
 )
@@ -73,6 +74,8 @@ func Subject(d outbox.Delivery) string {
 type Transport struct {
 	cfg         Config
 	ownPrefixes []string // subjects below these prefixes are refused
+	// batches returns the JetStream that publishes batches.
+	batches func() (jetstream.JetStream, error)
 }
 
 var _ outbox.Transport = (*Transport)(nil)
@@ -100,7 +103,9 @@ func New(cfg Config) (*Transport, error) {
 	if len(problems) > 0 {
 		return nil, fmt.Errorf("%w: nats: %s", outbox.ErrInvalid, strings.Join(problems, "; "))
 	}
-	return &Transport{cfg: cfg, ownPrefixes: ownPrefixes(cfg.JetStream)}, nil
+	return &Transport{
+		cfg: cfg, ownPrefixes: ownPrefixes(cfg.JetStream), batches: batchPublisher(cfg.JetStream),
+	}, nil
 }
 
 // Send publishes the message and waits until the server acknowledges that the stream has it. The
@@ -122,6 +127,11 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	if err != nil {
 		return "", t.failure(ctx, m.Subject, err)
 	}
+	return stored(d, ack)
+}
+
+// stored returns the external id of a message that the server has acknowledged.
+func stored(d outbox.Delivery, ack *jetstream.PubAck) (string, error) {
 	if ack.Duplicate && !repeated(d) {
 		return "", taken()
 	}
@@ -148,7 +158,8 @@ func (t *Transport) message(d outbox.Delivery) (*client.Msg, error) {
 	}
 	own := [...][2]string{
 		{HeaderMessageID, d.MessageID}, {HeaderType, d.Type}, {HeaderTenant, d.TenantID},
-		{"Content-Type", w.ContentType}, {jetstream.MsgIDHeader, d.ProviderKey},
+		{HeaderTopic, d.Topic}, {"Content-Type", w.ContentType},
+		{jetstream.MsgIDHeader, d.ProviderKey},
 	}
 	for _, header := range own {
 		if header[1] != "" {

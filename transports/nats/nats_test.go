@@ -3,6 +3,7 @@ package nats_test
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -41,7 +42,10 @@ func startServer(t testing.TB, change ...func(*server.Options)) *server.Server {
 	options := &server.Options{
 		Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true,
 		Users: []*server.User{
-			{Username: user, Password: password},
+			{
+				Username: user, Password: password,
+				Permissions: &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{"orders.denied"}}},
+			},
 			{
 				Username: "limited", Password: password,
 				Permissions: &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"$JS.API.>"}}},
@@ -144,6 +148,21 @@ func testContract(t *testing.T, wrap func(*nats.Transport) outbox.Transport) {
 				Fail:   behave(false, func(c *jetstream.StreamConfig) { c.MaxBytes = 1 }),
 				Hang:   behave(true, func(*jetstream.StreamConfig) {}),
 				Keys:   seen.drain,
+				Batch: &transporttest.BatchFaults{
+					Copies: func(d outbox.Delivery) int {
+						if d.Type == "large" { // the subscriber sees what the stream refuses
+							return 0
+						}
+						return strings.Count(strings.Join(seen.drain(), " ")+" ", d.ProviderKey+" ")
+					},
+					Disconnect: func(*outbox.Delivery) { proxy.Break(0) },
+					Truncate:   func(*outbox.Delivery) { proxy.Break(20) },
+					Stall:      func(d *outbox.Delivery) { d.Type = "denied" },
+					Refuse: func(d *outbox.Delivery) {
+						limit(func(c *jetstream.StreamConfig) { c.MaxMsgSize = 1000 })
+						d.Type, d.Payload = "large", []byte(`"`+strings.Repeat("x", 1000)+`"`)
+					},
+				},
 			}
 		},
 	})
@@ -244,6 +263,7 @@ func TestWhatIsOnTheWire(t *testing.T) {
 			m, err := s.GetLastMsgForSubject(context.Background(), "orders."+name)
 			require.NoError(t, err)
 			require.Equal(t, client.Header{
+				"outbox-topic":      {"orders"},
 				"outbox-message-id": {order.MessageID}, "outbox-type": {order.Type}, "outbox-tenant": {"shop"},
 				"Content-Type": {c.contentType}, "Nats-Msg-Id": {name}, "traceparent": {"00-1-2-01"},
 			}, m.Header)
@@ -301,4 +321,22 @@ func TestNew(t *testing.T) {
 	require.ErrorIs(t, err, outbox.ErrInvalid)
 	require.ErrorContains(t, err, "JetStream is nil")
 	require.ErrorContains(t, err, "StructuredCloudEvents")
+}
+
+// The server never answers a message that lacks a permission.
+func TestBatchesGoOnAfterManyUnansweredMessages(t *testing.T) {
+	s := startServer(t)
+	js := connect(t, s.ClientURL())
+	stream(t, js)
+	transport := newTransport(t, nats.Config{JetStream: js})
+	denied := order
+	denied.Type = "denied"
+	for before := js.Conn().Stats().OutMsgs; js.Conn().Stats().OutMsgs < before+4000; {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		_, _ = transport.SendBatch(ctx, slices.Repeat([]outbox.Delivery{denied}, 1000))
+		cancel()
+	}
+	results, err := transport.SendBatch(t.Context(), []outbox.Delivery{order})
+	require.NoError(t, err)
+	require.NoError(t, results[0].Err)
 }

@@ -17,6 +17,7 @@ type Proxy struct {
 	moved         *sync.Cond // signals a change of held, refuse or ended
 	held          bool       // data from the server is held back
 	refuse, ended bool
+	breakAfter    *int                  // bytes of the next response that pass before its connection is closed
 	links         map[net.Conn]net.Conn // from the client's connection to the server's
 }
 
@@ -55,6 +56,10 @@ func (p *Proxy) Refuse() {
 	p.set(func() { p.held, p.refuse = false, true })
 	p.Cut()
 }
+
+// Break makes the proxy close the next connection on which the server sends data, after it has
+// forwarded n bytes of that data. Later responses pass.
+func (p *Proxy) Break(n int) { p.set(func() { p.breakAfter = &n }) }
 
 // Cut closes the existing connections.
 func (p *Proxy) Cut() {
@@ -100,20 +105,21 @@ func (p *Proxy) link(client, server net.Conn) {
 	}
 	p.links[client] = server
 	p.running.Add(2)
-	go p.copy(server, client, func() {})
+	go p.copy(server, client, func(n int) (int, bool) { return n, false })
 	go p.copy(client, server, p.wait)
 }
 
-// copy forwards data. It calls before for each piece.
-func (p *Proxy) copy(to, from net.Conn, before func()) {
+// copy forwards data. For each piece, before returns how much of it passes, and whether that is the
+// last.
+func (p *Proxy) copy(to, from net.Conn, before func(n int) (pass int, last bool)) {
 	defer p.running.Done()
 	defer p.unlink(to, from)
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {
-			before()
-			if _, err := to.Write(buf[:n]); err != nil {
+			n, last := before(n)
+			if _, err := to.Write(buf[:n]); err != nil || last {
 				return
 			}
 		}
@@ -123,13 +129,18 @@ func (p *Proxy) copy(to, from net.Conn, before func()) {
 	}
 }
 
-// wait blocks while data is held back.
-func (p *Proxy) wait() {
+// wait blocks while data is held back, and returns what passes of n bytes from the server.
+func (p *Proxy) wait(n int) (pass int, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.held && !p.ended {
 		p.moved.Wait()
 	}
+	if p.breakAfter == nil {
+		return n, false
+	}
+	n, p.breakAfter = min(n, *p.breakAfter), nil
+	return n, true
 }
 
 func (p *Proxy) unlink(a, b net.Conn) {

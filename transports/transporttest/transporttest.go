@@ -57,6 +57,8 @@ type Provider struct {
 	// outcome. An entry is the key by which the provider recognises a repeat, or any text with
 	// Case.NoKey.
 	Keys func() []string
+	// Batch causes faults in the middle of a batch. Set it if the transport is an outbox.Batch.
+	Batch *BatchFaults
 }
 
 // Run checks a transport in these subtests of t:
@@ -72,6 +74,8 @@ type Provider struct {
 //     another key.
 //   - batch: If the transport is an outbox.Batch, it sends several messages, and the same ones
 //     always have the same keys.
+//   - batch faults: After each of [BatchFaults], a message counts as sent only if the provider
+//     has it, and as unsent only if it has not. None arrives twice.
 //   - garbage: Send survives invalid deliveries.
 //   - goroutines: No goroutine is left after a call, nor after the end of the transport.
 //   - private: Neither an error nor its causes quote a secret, the recipient or the payload.
@@ -95,6 +99,7 @@ func Run(t *testing.T, c Case) {
 		{name: "concurrent", run: checkConcurrent},
 		{name: "key", run: checkKey, not: c.NoKey},
 		{name: "batch", run: checkBatch},
+		{name: "batch faults", run: checkBatchFaults},
 		{name: "garbage", run: checkGarbage},
 		{name: "goroutines", run: checkGoroutines},
 		{name: "private", run: checkPrivate},

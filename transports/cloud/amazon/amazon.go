@@ -19,8 +19,10 @@ package amazon
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,9 +43,10 @@ const (
 // Transport is an [outbox.Transport] that delivers to a queue or topic. It does not need to be
 // closed.
 type Transport struct {
-	format wire.Format
-	fifo   bool
-	call   func(ctx context.Context, entries []entry) ([]reply, error)
+	format   wire.Format
+	fifo     bool
+	maxBytes int // of the messages in one call
+	call     func(ctx context.Context, entries []entry) ([]reply, error)
 }
 
 var _ outbox.Transport = (*Transport)(nil)
@@ -81,8 +84,8 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	return results[0].ExternalID, results[0].Err
 }
 
-// SendBatch delivers up to [BatchSize] messages with one call. Pass it to [outbox.Batch], which
-// divides a batch that Amazon refuses as a whole, such as one of more than 1 MiB.
+// SendBatch delivers messages in as few calls as Amazon allows: each has up to [BatchSize] messages
+// and 1 MiB for SQS or 256 KiB for SNS. Pass it to [outbox.Batch].
 func (t *Transport) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {
@@ -90,30 +93,47 @@ func (t *Transport) SendBatch(
 		return nil, err
 	}
 	results := make([]outbox.BatchResult, len(ds))
-	entries := make([]entry, 0, len(ds))
+	entries := make([]entry, len(ds))
+	var parts [][]int
+	bytes := 0 // of the last part
 	for i, d := range ds {
-		e, err := t.entry(d)
-		if err != nil {
-			results[i].Err = err
+		if entries[i], results[i].Err = t.entry(d); results[i].Err != nil {
 			continue
 		}
-		e.id = strconv.Itoa(i)
-		results[i].Err = unanswered()
-		entries = append(entries, e)
-	}
-	if len(entries) == 0 {
-		return results, nil
-	}
-	replies, err := t.call(ctx, entries)
-	if err != nil {
-		return nil, failure(ctx, err)
-	}
-	for _, r := range replies {
-		if i, err := strconv.Atoi(text(r.id)); err == nil && i >= 0 && i < len(results) {
-			results[i] = r.result()
+		entries[i].id = strconv.Itoa(i)
+		size := entries[i].size()
+		if n := len(parts); n == 0 || len(parts[n-1]) == BatchSize || bytes+size > t.maxBytes {
+			parts, bytes = append(parts, nil), 0
 		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], i)
+		bytes += size
 	}
-	return results, nil
+	return message.Send(ctx, parts, results, func(part []int) error {
+		sent := make([]entry, len(part))
+		for n, i := range part {
+			sent[n] = entries[i]
+			results[i].Err = unanswered()
+		}
+		replies, err := t.call(ctx, sent)
+		if err != nil {
+			return failure(ctx, err)
+		}
+		for _, r := range replies {
+			if i, err := strconv.Atoi(text(r.id)); err == nil && slices.Contains(part, i) {
+				results[i] = r.result()
+			}
+		}
+		return nil
+	})
+}
+
+// size returns the bytes that Amazon counts for e.
+func (e entry) size() int {
+	size := len(e.body)
+	for name, value := range e.attributes {
+		size += len(name) + len("String") + len(value)
+	}
+	return size
 }
 
 func (r reply) result() outbox.BatchResult {
@@ -143,6 +163,9 @@ func (t *Transport) entry(d outbox.Delivery) (entry, error) {
 		return entry{}, message.Rejected("too_many_headers")
 	}
 	e := entry{body: string(body), attributes: attributes}
+	if strings.ContainsAny(e.body, "\ufffe\uffff") && json.Valid(body) {
+		e.body = escapeNoncharacters.Replace(e.body)
+	}
 	if t.fifo {
 		group := d.OrderingKey
 		if group == "" {
@@ -152,6 +175,9 @@ func (t *Transport) entry(d outbox.Delivery) (entry, error) {
 	}
 	return e, nil
 }
+
+// escapeNoncharacters escapes the two characters that JSON allows in a string and SQS does not.
+var escapeNoncharacters = strings.NewReplacer("\ufffe", `\ufffe`, "\uffff", `\uffff`)
 
 var (
 	validName    = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)

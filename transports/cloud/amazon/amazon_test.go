@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -109,7 +110,7 @@ func testContract(t *testing.T, name string, open func(*testing.T, *double) outb
 				Hang: func() {
 					s.behave(func(_ http.ResponseWriter, r *http.Request, _ call) { <-r.Context().Done() })
 				},
-				Keys: s.keys,
+				Keys: s.keys, Batch: s.faults(),
 			}
 		},
 	})
@@ -238,7 +239,7 @@ func TestFailures(t *testing.T) {
 		"400 QueueDoesNotExist": {Category: policy.CategoryNetwork, RetryAfter: time.Minute},
 		"403 AccessDenied":      {Category: policy.CategoryCredentials, Class: policy.Transient, RetryAfter: time.Minute},
 		"400 KmsDisabled":       {Category: policy.CategoryCredentials, Class: policy.Transient, RetryAfter: time.Minute},
-		"400 RequestThrottled":  {Category: policy.CategoryRateLimited},
+		"400 RequestThrottled":  {Category: policy.CategoryRateLimited, RetryAfter: time.Second},
 		"503 Unavailable":       {Category: policy.CategoryNetwork, OutcomeUnknown: true},
 	} {
 		status, name, _ := strings.Cut(code, " ")
@@ -333,4 +334,38 @@ func TestDelivery(t *testing.T) {
 		ProviderKey: order.ProviderKey, OrderingKey: "order-7", Attempt: 3, EnqueuedAt: time.UnixMilli(1798113600000),
 	}, d)
 	require.Equal(t, 1, amazon.Delivery(types.Message{}).Attempt)
+}
+
+func TestALargeBatchIsSplitBeforeItIsSent(t *testing.T) {
+	for name, calls := range map[string]int{"queue": 2, "topic": 10} {
+		s := startDouble(t)
+		d := order
+		d.Payload = json.RawMessage(`"` + strings.Repeat("x", 200_000) + "\ufffe\uffff" + `"`)
+		results, err := targets[name](t, s, nil).SendBatch(t.Context(), slices.Repeat([]outbox.Delivery{d}, 10))
+		require.NoError(t, err)
+		for _, r := range results {
+			require.NoError(t, r.Err)
+		}
+		require.Len(t, s.calls, calls)
+		require.JSONEq(t, string(d.Payload), s.calls[0].Entries[0].MessageBody)
+	}
+}
+
+func TestStatus413IsPermanent(t *testing.T) {
+	s := startDouble(t)
+	s.behave(func(w http.ResponseWriter, _ *http.Request, _ call) {
+		http.Error(w, "HTTP content length exceeded", http.StatusRequestEntityTooLarge)
+	})
+	_, err := targets["queue"](t, s, nil).Send(t.Context(), order)
+	require.Equal(t, policy.Permanent, policy.Classify(err))
+}
+
+func TestATopicInAnotherRegion(t *testing.T) {
+	s := startDouble(t)
+	s.behave(func(w http.ResponseWriter, _ *http.Request, in call) {
+		in.fail(w, http.StatusBadRequest, "InvalidParameter", "Invalid parameter: TopicArn")
+	})
+	_, err := topic("arn:aws:sns:us-east-2:123456789012:orders")(t, s, nil).Send(t.Context(), order)
+	require.Equal(t, policy.Transient, policy.Classify(err), "the message is not at fault")
+	require.Contains(t, s.calls[0].headers.Get("Authorization"), "/us-east-2/sns/")
 }

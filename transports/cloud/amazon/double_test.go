@@ -14,6 +14,9 @@ import (
 	"sync"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/transports/transporttest"
 )
 
 // double answers SendMessageBatch and PublishBatch as the clients of SQS and SNS expect it.
@@ -201,4 +204,34 @@ func (in call) reply(w http.ResponseWriter, refused map[string]refusal) {
 	}
 	w.Header().Set("Content-Type", "text/xml")
 	_ = xml.NewEncoder(w).Encode(out)
+}
+
+// faults stores every message that arrives, except those with an invalid attribute.
+func (s *double) faults() *transporttest.BatchFaults {
+	return &transporttest.BatchFaults{
+		Copies: func(d outbox.Delivery) (n int) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			for _, c := range s.calls {
+				for _, e := range c.Entries {
+					if a := e.MessageAttributes; a["outbox-message-id"].StringValue == d.MessageID && valid(a["note"].StringValue) {
+						n++
+					}
+				}
+			}
+			return n
+		},
+		Disconnect: func(*outbox.Delivery) {
+			s.behave(func(http.ResponseWriter, *http.Request, call) { panic(http.ErrAbortHandler) })
+		},
+		Truncate: func(*outbox.Delivery) {
+			s.behave(func(w http.ResponseWriter, _ *http.Request, in call) {
+				whole := httptest.NewRecorder()
+				s.accept(whole, in)
+				w.Header().Set("Content-Length", fmt.Sprint(whole.Body.Len()))
+				_, _ = w.Write(whole.Body.Next(whole.Body.Len() / 2))
+			})
+		},
+		Refuse: func(d *outbox.Delivery) { d.Headers = map[string]string{"note": "\x01"} },
+	}
 }

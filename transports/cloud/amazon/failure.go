@@ -16,6 +16,9 @@ import (
 // configuration.
 const operatorDelay = time.Minute
 
+// throttleDelay is the wait after throttling. Amazon names none, and counts requests per second.
+const throttleDelay = time.Second
+
 // codesOfMessage are the codes for a message or batch that Amazon never accepts.
 var codesOfMessage = []string{
 	"BatchRequestTooLong", "TooManyEntriesInBatchRequest", "InvalidMessageContents",
@@ -29,6 +32,13 @@ func failure(ctx context.Context, err error) error {
 	var response *transport.ResponseError
 	var request *transport.RequestSendError
 	switch {
+	case errors.As(err, &response) && response.HTTPStatusCode() == 413: // its body is plain text
+		return &policy.Failure{Category: policy.CategoryRejected, Code: "too_large"}
+	case errors.As(err, &api) && api.ErrorCode() == "InvalidParameter" &&
+		strings.Contains(api.ErrorMessage(), "TopicArn"):
+		return &policy.Failure{
+			Category: policy.CategoryNetwork, Code: "InvalidTopicArn", RetryAfter: operatorDelay,
+		}
 	case errors.As(err, &api) && errors.As(err, &response):
 		return answer(api.ErrorCode(), response.HTTPStatusCode())
 	case ctx.Err() != nil:
@@ -56,7 +66,7 @@ func answer(code string, status int) error {
 	f := &policy.Failure{Category: policy.CategoryNetwork, Code: code}
 	switch name := strings.ToLower(code); {
 	case strings.Contains(name, "throttl"), name == "overlimit", status == 429:
-		f.Category = policy.CategoryRateLimited
+		f.Category, f.RetryAfter = policy.CategoryRateLimited, throttleDelay
 	case slices.Contains(codesOfMessage, code):
 		f.Category = policy.CategoryRejected
 	case status >= 500:

@@ -39,7 +39,7 @@ func NewQueue(cfg QueueConfig) (*Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.call = cfg.call
+	t.call, t.maxBytes = cfg.call, 1<<20
 	return t, nil
 }
 

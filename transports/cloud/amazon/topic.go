@@ -1,6 +1,7 @@
 package amazon
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -12,7 +13,8 @@ import (
 
 // TopicConfig configures a [Transport] to Amazon SNS. Client and ARN are required.
 type TopicConfig struct {
-	// Client publishes the messages, with the credentials, region and endpoint of the application.
+	// Client publishes the messages, with the credentials and endpoint of the application. It is
+	// called in the region of the ARN, because SNS knows a topic in no other.
 	Client *sns.Client
 	// ARN is the Amazon Resource Name of the topic.
 	ARN string
@@ -35,7 +37,7 @@ func NewTopic(cfg TopicConfig) (*Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.call = cfg.call
+	t.call, t.maxBytes = cfg.call, 256<<10
 	return t, nil
 }
 
@@ -57,6 +59,8 @@ func (cfg TopicConfig) call(ctx context.Context, entries []entry) ([]reply, erro
 	}
 	out, err := cfg.Client.PublishBatch(ctx, in, func(o *sns.Options) {
 		o.Retryer = aws.NopRetryer{}
+		topic, _ := arn.Parse(cfg.ARN) // NewTopic has checked it
+		o.Region = cmp.Or(topic.Region, o.Region)
 	})
 	if err != nil {
 		return nil, err

@@ -116,14 +116,18 @@ func (t *Transport) SendBatch(
 	return results, t.send(ctx, entries)
 }
 
+// orderingKey is the property with the ordering key, of which the SessionId may be only a hash.
+const orderingKey = "outbox-ordering-key"
+
 // entry is a message in a request.
 type entry struct {
 	Body             string
 	UserProperties   map[string]string
 	BrokerProperties struct {
-		MessageID *string `json:"MessageId"`
-		SessionID *string `json:"SessionId,omitempty"`
-		Label     string  `json:",omitempty"`
+		MessageID   *string `json:"MessageId"`
+		SessionID   *string `json:"SessionId,omitempty"`
+		Label       string  `json:",omitempty"`
+		ContentType string  `json:",omitempty"`
 	}
 }
 
@@ -132,7 +136,9 @@ func (t *Transport) entry(d outbox.Delivery) (entry, error) {
 	e := entry{Body: string(body), UserProperties: properties}
 	e.BrokerProperties.MessageID = message.Identifier(d.ProviderKey)
 	e.BrokerProperties.Label = d.Type
-	if d.OrderingKey != "" {
+	e.BrokerProperties.ContentType = properties["content-type"]
+	if err == nil && d.OrderingKey != "" {
+		properties[orderingKey] = d.OrderingKey
 		e.BrokerProperties.SessionID = message.Identifier(d.OrderingKey)
 	}
 	return e, err
@@ -184,5 +190,7 @@ func Delivery(body []byte, properties map[string]any) outbox.Delivery {
 	for name, value := range properties {
 		texts[name] = fmt.Sprint(value)
 	}
-	return message.Delivery(body, texts)
+	d := message.Delivery(body, texts)
+	d.OrderingKey = texts[orderingKey]
+	return d
 }

@@ -114,6 +114,11 @@ func TestContract(t *testing.T) {
 				answer := func(status int64) func() { return func() { s.status.Store(status) } }
 				p := &transporttest.Provider{
 					Accept: answer(0), Refuse: answer(400), Fail: answer(500), Hang: answer(hang), Keys: s.keys,
+					Batch: &transporttest.BatchFaults{
+						Copies:     func(d outbox.Delivery) int { return strings.Count(strings.Join(s.keys(), " ")+" ", d.ProviderKey+" ") },
+						Disconnect: func(*outbox.Delivery) { s.status.Store(drop) },
+						Refuse:     func(d *outbox.Delivery) { d.Payload = []byte(`"` + strings.Repeat("x", DefaultMaxBytes) + `"`) },
+					},
 				}
 				if batches {
 					return inBatches(t, transport), p
@@ -131,9 +136,12 @@ func TestMessage(t *testing.T) {
 	_, err := transport.Send(t.Context(), d)
 	require.NoError(t, err)
 	m := s.received[0]
-	require.Equal(t, map[string]any{"MessageId": d.ProviderKey, "SessionId": "order-7", "Label": d.Type}, m.BrokerProperties)
+	require.Equal(t, map[string]any{
+		"MessageId": d.ProviderKey, "SessionId": "order-7", "Label": d.Type, "ContentType": "application/json",
+	}, m.BrokerProperties)
 	require.Contains(t, s.authorization, "SharedAccessSignature sr=")
 	got := Delivery([]byte(m.Body), m.UserProperties)
+	require.Equal(t, d.OrderingKey, got.OrderingKey)
 	require.Equal(t, []any{d.MessageID, d.Type, d.TenantID, d.Payload, "00-1-2-01"},
 		[]any{got.MessageID, got.Type, got.TenantID, got.Payload, got.Headers["traceparent"]})
 }

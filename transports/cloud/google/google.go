@@ -2,12 +2,9 @@
 //
 //	topic, err := google.New(google.Config{Client: client, Topic: "projects/shop/topics/orders"})
 //
-// Pub/Sub accepts many messages in one call, but no two ordering keys:
+// Pub/Sub accepts many messages in one request:
 //
-//	transport, err := outbox.Batch(outbox.BatchConfig{
-//		Size:  google.BatchSize,
-//		Group: func(d outbox.Delivery) string { return d.OrderingKey },
-//	}, topic.SendBatch)
+//	transport, err := outbox.Batch(outbox.BatchConfig{Size: google.BatchSize}, topic.SendBatch)
 //
 // The ordering key of a message is also that of Pub/Sub. Subscriptions with message ordering keep
 // its order. Pub/Sub has no idempotency keys for publishers: consumers recognise a repeated message
@@ -20,7 +17,9 @@ package google
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"cloud.google.com/go/pubsub/v2"
@@ -81,9 +80,9 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	return results[0].ExternalID, results[0].Err
 }
 
-// SendBatch publishes up to [BatchSize] messages with one call. Pub/Sub accepts all or none of
-// them. Pass it to [outbox.Batch], which divides a batch that Pub/Sub refuses, such as one of more
-// than 10 MB.
+// SendBatch publishes up to [BatchSize] messages, with one request for each ordering key and one
+// for the messages without a key. Pub/Sub accepts all or none of a request. Pass SendBatch to
+// [outbox.Batch], which divides a batch that Pub/Sub refuses, such as one of more than 10 MB.
 func (t *Transport) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {
@@ -91,35 +90,38 @@ func (t *Transport) SendBatch(
 		return nil, err
 	}
 	results := make([]outbox.BatchResult, len(ds))
-	request := &pubsubpb.PublishRequest{Topic: t.cfg.Topic}
-	var published []int // the results of the messages in request
+	messages := make([]*pubsubpb.PubsubMessage, len(ds))
+	byKey := map[string][]int{}
 	for i, d := range ds {
 		body, attributes, err := message.Encode(t.cfg.Format, d, attributeName)
 		if err != nil {
 			results[i].Err = err
 			continue
 		}
-		published = append(published, i)
-		request.Messages = append(request.Messages, &pubsubpb.PubsubMessage{
+		byKey[d.OrderingKey] = append(byKey[d.OrderingKey], i)
+		messages[i] = &pubsubpb.PubsubMessage{
 			Data: body, Attributes: attributes, OrderingKey: d.OrderingKey,
-		})
-	}
-	if len(published) == 0 {
-		return results, nil
-	}
-	response, err := t.cfg.Client.TopicAdminClient.Publish(ctx, request, gax.WithRetry(nil))
-	if err != nil {
-		return nil, failure(ctx, err)
-	}
-	if len(response.MessageIds) != len(published) {
-		return nil, &policy.Failure{
-			Category: policy.CategoryNetwork, Code: "wrong_number_of_ids", OutcomeUnknown: true,
 		}
 	}
-	for n, i := range published {
-		results[i].ExternalID = response.MessageIds[n]
-	}
-	return results, nil
+	return message.Send(ctx, slices.Collect(maps.Values(byKey)), results, func(part []int) error {
+		request := &pubsubpb.PublishRequest{Topic: t.cfg.Topic}
+		for _, i := range part {
+			request.Messages = append(request.Messages, messages[i])
+		}
+		response, err := t.cfg.Client.TopicAdminClient.Publish(ctx, request, gax.WithRetry(nil))
+		if err != nil {
+			return failure(ctx, err)
+		}
+		if len(response.MessageIds) != len(part) {
+			return &policy.Failure{
+				Category: policy.CategoryNetwork, Code: "wrong_number_of_ids", OutcomeUnknown: true,
+			}
+		}
+		for n, i := range part {
+			results[i].ExternalID = response.MessageIds[n]
+		}
+		return nil
+	})
 }
 
 // attributeName reports whether a message may have an attribute with this name.

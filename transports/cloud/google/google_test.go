@@ -45,6 +45,8 @@ type double struct {
 	mu     sync.Mutex
 	answer func(ctx context.Context) error // nil: accept
 	calls  []*pubsubpb.PublishRequest
+	stored []string // ids
+	lose   bool     // the response is lost
 }
 
 func (s *double) behave(answer func(ctx context.Context) error) {
@@ -70,7 +72,14 @@ func (s *double) Publish(
 	size := 0
 	for _, m := range in.Messages {
 		size += len(m.Data)
-		if m.OrderingKey != in.Messages[0].OrderingKey || len(m.OrderingKey) > 1024 || size > 10_000_000 {
+		if m.OrderingKey != in.Messages[0].OrderingKey {
+			return nil, status.Error(codes.FailedPrecondition, "several ordering keys")
+		}
+		if m.OrderingKey == "stalls" {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		if len(m.OrderingKey) > 1024 || size > 10_000_000 {
 			return nil, status.Error(codes.InvalidArgument, string(m.Data))
 		}
 		for name, value := range m.Attributes {
@@ -79,6 +88,12 @@ func (s *double) Publish(
 			}
 		}
 		out.MessageIds = append(out.MessageIds, "id-of-"+m.Attributes["outbox-message-id"])
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stored = append(s.stored, out.MessageIds...)
+	if s.lose {
+		return nil, status.Error(codes.Unavailable, "connection reset")
 	}
 	return out, nil
 }
@@ -143,7 +158,7 @@ func TestContract(t *testing.T) {
 						Refuse: fail(codes.InvalidArgument),
 						Fail:   fail(codes.Unavailable),
 						Hang:   func() { s.behave(func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }) },
-						Keys:   s.keys,
+						Keys:   s.keys, Batch: s.faults(),
 					}
 				},
 			})
@@ -232,4 +247,21 @@ func TestInvalidConfig(t *testing.T) {
 	_, err = google.New(google.Config{Client: &pubsub.Client{}, Topic: topic, Format: binary})
 	require.ErrorIs(t, err, outbox.ErrInvalid)
 	require.ErrorContains(t, err, "StructuredCloudEvents")
+}
+
+func (s *double) faults() *transporttest.BatchFaults {
+	return &transporttest.BatchFaults{
+		Copies: func(d outbox.Delivery) int {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return strings.Count(strings.Join(s.stored, " ")+" ", d.MessageID+" ")
+		},
+		Disconnect: func(*outbox.Delivery) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.lose = true
+		},
+		Stall:  func(d *outbox.Delivery) { d.OrderingKey = "stalls" },
+		Refuse: func(d *outbox.Delivery) { d.Headers = map[string]string{"note": strings.Repeat("x", 2000)} },
+	}
 }
