@@ -41,8 +41,8 @@ type DeliveryReport struct {
 // not, for example if other applications share the account of the provider.
 //
 // Reports may arrive late, twice and in any order. A report that is older than the stored one
-// changes nothing. The status of the record does not change, and a message that the provider
-// accepted is not resent automatically.
+// changes nothing, nor does "delivered" with the same time. The status of the record does not
+// change, and a message that the provider accepted is not resent automatically.
 //
 // Use a Reference if the provider supports it: a report may arrive before the worker has stored the
 // provider's id, and an ExternalID then finds no record. tx must be a transaction, otherwise the
@@ -71,7 +71,11 @@ func (in *installation) recordReport(tx *gorm.DB, r DeliveryReport) (found bool,
 	}
 	report := store.Report{
 		Status: string(r.Status), Code: policy.Clean(r.Code, maxReportCode), At: at,
-		Tenant: r.TenantID,
+		Replaces: at, Tenant: r.TenantID,
+	}
+	if r.Status == ReportDelivered {
+		// Some providers count whole seconds, and a repeated "delivered" must not hide a bounce.
+		report.Replaces = in.store.Time(r.At.Add(-time.Millisecond))
 	}
 	if r.Reference != "" {
 		report.ID = id

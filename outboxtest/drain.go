@@ -66,12 +66,12 @@ func Elapse(t testing.TB, db *gorm.DB, d time.Duration, plugin ...outbox.Plugin)
 		if r.Status.Terminal() {
 			continue
 		}
-		times := map[string]any{"due_at": r.DueAt.Add(-d).UTC()}
+		times := map[string]any{"due_at": stored(db, r.DueAt.Add(-d))}
 		if r.LeasedUntil != nil {
-			times["leased_until"] = r.LeasedUntil.Add(-d).UTC()
+			times["leased_until"] = stored(db, r.LeasedUntil.Add(-d))
 		}
 		if r.ExpiresAt != nil {
-			times["expires_at"] = r.ExpiresAt.Add(-d).UTC()
+			times["expires_at"] = stored(db, r.ExpiresAt.Add(-d))
 		}
 		require.NoError(
 			t, table.Plain(db).Table(p.Table).Where("id = ?", r.ID).UpdateColumns(times).Error,
@@ -91,17 +91,26 @@ func elapseLanes(t testing.TB, db *gorm.DB, d time.Duration, p outbox.Plugin) {
 	}
 	require.NoError(t, lanes.Find(&held).Error)
 	for _, l := range held {
-		times := map[string]any{"updated_at": l.UpdatedAt.Add(-d).UTC()}
+		times := map[string]any{"updated_at": stored(db, l.UpdatedAt.Add(-d))}
 		if l.PausedUntil != nil && l.PausedUntil.Year() < 9999 {
-			times["paused_until"] = l.PausedUntil.Add(-d).UTC()
+			times["paused_until"] = stored(db, l.PausedUntil.Add(-d))
 		}
 		if l.HeldUntil != nil {
-			times["held_until"] = l.HeldUntil.Add(-d).UTC()
+			times["held_until"] = stored(db, l.HeldUntil.Add(-d))
 		}
 		lane := table.Plain(db).Table(p.Table+"_lanes").
 			Where("topic = ? AND tenant_id = ?", l.Topic, l.TenantID)
 		require.NoError(t, lane.UpdateColumns(times).Error)
 	}
+}
+
+// stored returns t as the outbox writes it. SQLite compares times as strings, so their format must
+// be the same.
+func stored(db *gorm.DB, t time.Time) any {
+	if db.Name() == "sqlite" {
+		return t.UTC().Format("2006-01-02 15:04:05.000+00:00")
+	}
+	return t.UTC()
 }
 
 // chosen returns the given plugin, or the default outbox if none is given.

@@ -11,12 +11,13 @@ type Report struct {
 	Status     string // the reported status
 	Code       string // empty: none
 	At         any    // from Store.Time
+	Replaces   any    // time of the newest stored report that this one replaces
 }
 
 // RecordReport writes a report to its record, unless the record has a newer one. It reports whether
 // the record exists.
 func (s *Store) RecordReport(tx *gorm.DB, r Report) (found bool, err error) {
-	args := []any{r.At, r.Status, r.At, null(r.Code), r.At, r.At}
+	args := []any{r.Replaces, r.Status, r.Replaces, null(r.Code), r.Replaces, r.At}
 	statement := s.sql[reportByExternalIDSQL]
 	if r.ExternalID == "" {
 		statement = s.sql[reportByIDSQL]

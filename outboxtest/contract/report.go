@@ -58,6 +58,10 @@ func checkReceipt(t *testing.T, db *gorm.DB) {
 				Code: "a\x00b" + strings.Repeat("x", 99), At: at.Add(time.Hour),
 			}, "complained", "a?b" + strings.Repeat("x", 61), at.Add(time.Hour),
 		},
+		{
+			outbox.DeliveryReport{Reference: reference, Status: outbox.ReportDelivered, At: at.Add(time.Hour)},
+			"complained", "a?b" + strings.Repeat("x", 61), at.Add(time.Hour),
+		},
 	} {
 		require.True(t, receive(t, db, step.report))
 		require.True(t, receive(t, db, step.report), "a repeated report also finds the record")

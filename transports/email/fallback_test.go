@@ -98,3 +98,14 @@ func TestFallbackNeedsTwo(t *testing.T) {
 	require.Nil(t, email.Fallback(nil, one))
 	require.Nil(t, email.Fallback(one, email.SenderFunc(nil)))
 }
+
+func TestFallbackWaitsForABriefLimit(t *testing.T) {
+	for wait, want := range map[time.Duration]string{time.Second: "", time.Hour: "second"} {
+		first := email.SenderFunc(func(context.Context, email.Email) (string, error) {
+			return "", &policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: wait}
+		})
+		second := email.SenderFunc(func(context.Context, email.Email) (string, error) { return "second", nil })
+		id, _ := email.Fallback(first, second).Send(t.Context(), email.Email{})
+		require.Equal(t, want, id)
+	}
+}

@@ -56,9 +56,9 @@ const (
 //	{{with index . "name"}}
 //
 // Templates reads, parses and checks all files once. If files are invalid, it returns an
-// [outbox.ErrInvalid] that lists them. These failures are permanent: template/unknown_template for
-// a type without templates, template/render for a template that fails, and payload/decode for a
-// payload that is not JSON.
+// [outbox.ErrInvalid] that lists them. These failures are permanent: template/render for a template
+// that fails, and payload/decode for a payload that is not JSON. A type without templates fails
+// with template/unknown_template and is retried, because during a deploy a newer process has them.
 func Templates(files fs.FS) (Render, error) {
 	if files == nil {
 		return nil, fmt.Errorf("%w: email: the templates' file system is nil", outbox.ErrInvalid)
@@ -80,6 +80,7 @@ func Templates(files fs.FS) (Render, error) {
 		if set == nil {
 			return Message{}, &policy.Failure{
 				Category: policy.CategoryTemplate, Code: "unknown_template",
+				Class: policy.Transient,
 			}
 		}
 		data, err := templateData(d.Payload)

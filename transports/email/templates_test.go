@@ -97,9 +97,11 @@ func TestTemplatesFailOnDataThatDoesNotFit(t *testing.T) {
 	}
 	require.NoError(t, send("d", `{}`), "a field may be absent where the template says so")
 	requireFailure(t, send("c", `{"name":"Ana\r\nBcc: luz@example.test"}`), policy.CategoryTemplate, "header_injection")
-	requireFailure(t, send("nothing", `{}`), policy.CategoryTemplate, "unknown_template")
-	requireFailure(t, send("", `{}`), policy.CategoryTemplate, "unknown_template")
-	requireFailure(t, send("../b", `{}`), policy.CategoryTemplate, "unknown_template")
+	for _, kind := range []string{"nothing", "", "../b"} {
+		err := send(kind, `{}`)
+		require.EqualError(t, err, "outbox: delivery failed: template/unknown_template")
+		require.Equal(t, policy.Transient, policy.Classify(err), "a newer process may have it")
+	}
 	for _, payload := range []string{``, `{`, `{} {}`, `nonsense`} {
 		requireFailure(t, send("b", payload), policy.CategoryPayload, "decode")
 	}

@@ -113,7 +113,7 @@ func (r refusal) rule(status int) rule {
 	case r.transient:
 		return rule{category: policy.CategoryNetwork}
 	case r.coded:
-		return statusOr(unknownCode, status, otherUnknownCode)
+		return statusOr(unknownCode, status, otherStatus)
 	default:
 		return r.uncoded(status)
 	}
@@ -148,7 +148,7 @@ func (r refusal) uncoded(status int) rule {
 			}
 		}
 	}
-	return statusOr(uncoded, status, otherUncoded)
+	return statusOr(uncoded, status, otherStatus)
 }
 
 // named returns the code of the failure: the provider's code, or one that is derived from the
@@ -169,21 +169,15 @@ func (r refusal) named(status int) string {
 // maxRetryAfter limits the wait that a header can ask for. No rule has a longer wait.
 const maxRetryAfter = 24 * time.Hour
 
-// readBatch returns the refusals in the response to a batch, by the index of the message. Kapso
-// responds with a line for each message. It refuses only those that are malformed.
-func readBatch(body []byte) map[int]refusal {
-	refused := map[int]refusal{}
-	var answer struct{ Messages, Results, Data json.RawMessage }
-	_ = json.Unmarshal(body, &answer)
+// readBatch returns the lines in the response to a batch. Kapso responds with one for each message.
+func readBatch(body []byte) []json.RawMessage {
+	answer := decoded[struct{ Messages, Results, Data json.RawMessage }](body)
 	for _, raw := range []json.RawMessage{answer.Messages, answer.Results, answer.Data} {
-		for i, line := range list[json.RawMessage](raw) {
-			said := decoded[struct{ Error json.RawMessage }](line)
-			if len(said.Error) > 0 && string(said.Error) != "null" {
-				refused[i] = readRefusal(line)
-			}
+		if lines := decoded[[]json.RawMessage](raw); len(lines) > 0 {
+			return lines
 		}
 	}
-	return refused
+	return nil
 }
 
 // readID returns the provider's id from a success response, or "" if it cannot be read. The message

@@ -165,14 +165,16 @@ var (
 		http.StatusNotFound: {category: policy.CategoryCredentials},
 		// more than 24 hours since the recipient last wrote
 		http.StatusUnprocessableEntity: {category: policy.CategoryWindow},
+		// Kapso finds the message malformed
+		http.StatusBadRequest:            {category: policy.CategoryRejected},
+		http.StatusRequestEntityTooLarge: {category: policy.CategoryRejected},
 	}
 	unknownCode = map[int]rule{
 		http.StatusUnauthorized: {category: policy.CategoryCredentials},
 		http.StatusForbidden:    {category: policy.CategoryCredentials},
 		http.StatusNotFound:     {category: policy.CategoryRejected},
 	}
-	otherUncoded     = rule{category: policy.CategoryRejected}
-	otherUnknownCode = rule{category: policy.CategoryRejected, class: policy.Transient}
+	otherStatus = rule{category: policy.CategoryRejected, class: policy.Transient}
 )
 
 // words classifies a 400 or 422 without a code by keywords in its text. The first match applies.
@@ -193,6 +195,8 @@ func statusRule(status int) (rule, bool) {
 	switch {
 	case status == http.StatusTooManyRequests:
 		return rule{category: policy.CategoryRateLimited}, true
+	case status == http.StatusConflict: // another message of the conversation is in flight
+		return rule{category: policy.CategoryRateLimited, wait: 5 * time.Second, alone: true}, true
 	case status == http.StatusTooEarly, status < 400:
 		return rule{category: policy.CategoryNetwork}, true
 	case status == http.StatusRequestTimeout, status >= 500:

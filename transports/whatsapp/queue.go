@@ -2,10 +2,12 @@ package whatsapp
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 )
 
 // maxBatch is the maximum number of messages that Kapso's queue takes in a request.
@@ -31,13 +33,28 @@ func (q queue) sendBatch(
 	if err != nil {
 		return nil, err
 	}
+	lines := readBatch(body)
+	if len(lines) != len(ms) {
+		return nil, notQueued()
+	}
 	results := make([]outbox.BatchResult, len(ms))
-	for i, refused := range readBatch(body) {
-		if i < len(ms) {
+	for i, line := range lines {
+		switch said := decoded[struct{ Status, Error json.RawMessage }](line); {
+		case len(said.Error) > 0 && string(said.Error) != "null":
+			refused := readRefusal(line)
 			results[i].Err = refused.failure(http.StatusBadRequest, nil, ms[i], time.Now())
+		case text(said.Status) != "queued":
+			results[i].Err = notQueued()
 		}
 	}
 	return results, nil
+}
+
+// notQueued is the failure of a message that the response neither accepts nor refuses.
+func notQueued() error {
+	return &policy.Failure{
+		Category: policy.CategoryUnknown, Code: "not_queued", OutcomeUnknown: true,
+	}
 }
 
 // keyOf returns the idempotency key of a request.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/whatsapp"
 	"github.com/stretchr/testify/require"
 )
@@ -31,4 +32,27 @@ func TestKapsosQueueTakesSeveralMessages(t *testing.T) {
 	var body struct{ Messages []json.RawMessage }
 	require.NoError(t, json.Unmarshal(d.requests()[0].body, &body))
 	require.Len(t, body.Messages, 3)
+}
+
+func TestOnlyQueuedCountsAsSent(t *testing.T) {
+	d := newDouble(t)
+	transport := at(t, whatsapp.CloudConfig{BaseURL: d.URL, Queue: true})
+	for _, body := range []string{
+		"", `{"messages":[{"sta`, `{"messages":[]}`, `{"messages":[{"status":"rejected","errors":[{"message":"no"}]}]}`,
+	} {
+		d.answers(says(http.StatusAccepted, body))
+		_, err := transport.Send(t.Context(), delivery)
+		require.True(t, failure(t, err).OutcomeUnknown, body)
+	}
+}
+
+func TestAConflictOrAnUnknownStatusIsRetried(t *testing.T) {
+	d := newDouble(t)
+	transport := at(t, whatsapp.CloudConfig{BaseURL: d.URL})
+	for _, status := range []int{http.StatusConflict, http.StatusLocked} {
+		d.answers(says(status, `{"error":"Another message is in flight."}`))
+		_, err := transport.Send(t.Context(), delivery)
+		require.Equal(t, policy.Transient, policy.Classify(err), status)
+		require.Equal(t, status == http.StatusConflict, failure(t, err).RetryAlone)
+	}
 }

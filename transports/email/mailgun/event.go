@@ -70,7 +70,7 @@ func parseWebhook(keys []string, body []byte, now time.Time) ([]outbox.DeliveryR
 		return nil, provider.Unsigned("wrong, missing or old signature")
 	}
 	var e event
-	if err := json.Unmarshal(w.Event, &e); err != nil || e.Event == "" {
+	if err := provider.Decode(w.Event, &e); err != nil || e.Event == "" {
 		return nil, provider.Malformed("not a Mailgun event")
 	}
 	r := outbox.DeliveryReport{Status: e.status(), At: e.at()}

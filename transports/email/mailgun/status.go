@@ -24,8 +24,8 @@ type StatusConfig struct {
 	SigningKeys []string
 	// Plugin selects the outbox if DB contains several. Nil means the only one.
 	Plugin *outbox.Plugin
-	// OnError, if not nil, is called with the cause of every response with status 500. The error
-	// may contain private data.
+	// OnError, if not nil, is called with the cause of every failure that gets status 500. The
+	// error may contain private data.
 	OnError func(context.Context, error)
 	// Logger logs why a report was not recorded, without its content. Nil means no logging.
 	Logger *slog.Logger
@@ -36,8 +36,9 @@ type StatusConfig struct {
 // failure as bounced if the recipient's server refused the e-mail, and stores other permanent
 // failures and the event rejected as failed. A repeated webhook changes nothing.
 //
-// It finds the record by the Message-ID, which Mailgun keeps, or by a user variable "outbox" with
-// the value of Email.Reference, for a Sender that calls the API.
+// It finds the record by the user variable "outbox", which email/smtp adds to e-mails for Mailgun's
+// hosts, and otherwise by the Message-ID. An unknown Message-ID gets status 500 during the first
+// minute after its event, because the worker may not have stored it yet.
 //
 // The handler responds with
 //
@@ -56,7 +57,7 @@ func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 	}
 	keys := slices.Clone(cfg.SigningKeys)
 	reports := provider.Reports{
-		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError,
+		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError, ByExternalID: true,
 	}
 	read := func(_ *http.Request, body []byte) ([]outbox.DeliveryReport, error) {
 		return parseWebhook(keys, body, time.Now())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,6 +60,7 @@ func TestEvents(t *testing.T) {
 	for name, c := range map[string]struct{ fields, want string }{
 		"accepted":       {`"event":"accepted"`, ""},
 		"delivered":      {`"event":"delivered","user-variables":{}`, "delivered -" + at},
+		"no variables":   {`"event":"delivered","user-variables":[]`, "delivered -" + at},
 		"complained":     {`"event":"complained"`, "complained -" + at},
 		"refused":        {`"event":"failed","severity":"permanent","reason":"bounce"`, "bounced bounce" + at},
 		"on a list":      {`"event":"failed","severity":"permanent","reason":"suppress-bounce"`, "failed suppress-bounce" + at},
@@ -134,4 +136,13 @@ func TestStatusConfig(t *testing.T) {
 	_, err = mailgun.StatusHandler(mailgun.StatusConfig{DB: sqlitetest.Open(t), SigningKeys: []string{key, ""}})
 	require.ErrorContains(t, err, "SigningKeys")
 	require.NotContains(t, err.Error(), key)
+}
+
+func TestAReportAheadOfTheWorkerIsAskedForAgain(t *testing.T) {
+	d := reporttest.Open(t, sqlitetest.Open(t), "<not-stored-yet@example.org>")
+	h := newHandler(t, d)
+	old := event(`"event":"complained"`)
+	recent := strings.Replace(old, "1534108637.153125", strconv.FormatInt(time.Now().Unix(), 10), 1)
+	require.Equal(t, http.StatusInternalServerError, d.Post(h, nil, signed(recent)))
+	require.Equal(t, http.StatusOK, d.Post(h, nil, signed(old)), "it is about another e-mail")
 }

@@ -6,11 +6,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
-	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/transports/internal/provider"
@@ -37,6 +35,7 @@ type StatusConfig struct {
 // SpamComplaint. It stores each report on its record; see outbox.RecordReport. It ignores bounces
 // after which Postmark goes on, and automatic answers. A repeated webhook changes nothing. Do not
 // let Postmark include the content of e-mails, because a webhook of more than 1 MiB is refused.
+// Postmark reports mail to a suppressed address only if the server has EnableSmtpApiErrorHooks.
 //
 // It finds the record by the reference that email/smtp adds to e-mails for smtp.postmarkapp.com,
 // and otherwise by Postmark's MessageID, for a Sender that calls the API and returns this id.
@@ -79,9 +78,9 @@ type event struct {
 	RecordType  string
 	MessageID   string
 	Metadata    map[string]any
-	Type        string    // of a bounce
-	BouncedAt   time.Time // of a bounce or a complaint
-	DeliveredAt time.Time
+	Type        string // of a bounce
+	BouncedAt   string // of a bounce or a complaint
+	DeliveredAt string
 }
 
 // unbounced are the types of a bounce that do not mean that the e-mail is lost.
@@ -91,13 +90,12 @@ var unbounced = map[string]bool{
 }
 
 func parseEvent(body []byte) ([]outbox.DeliveryReport, error) {
-	var kind struct{ RecordType string }
-	if err := json.Unmarshal(body, &kind); err != nil || kind.RecordType == "" {
+	var e event
+	if err := provider.Decode(body, &e); err != nil || e.RecordType == "" {
 		return nil, provider.Malformed("not a Postmark event")
 	}
-	var e event
 	r := outbox.DeliveryReport{}
-	switch kind.RecordType {
+	switch e.RecordType {
 	case "Delivery":
 		r.Status = outbox.ReportDelivered
 	case "Bounce":
@@ -107,14 +105,11 @@ func parseEvent(body []byte) ([]outbox.DeliveryReport, error) {
 	default:
 		return nil, nil
 	}
-	if err := json.Unmarshal(body, &e); err != nil {
-		return nil, provider.Malformed("not a Postmark event")
-	}
 	if unbounced[e.Type] {
 		return nil, nil
 	}
-	if r.At = e.BouncedAt; r.Status == outbox.ReportDelivered {
-		r.At = e.DeliveredAt
+	if r.At = provider.Time(e.BouncedAt); r.Status == outbox.ReportDelivered {
+		r.At = provider.Time(e.DeliveredAt)
 	}
 	if r.Status == outbox.ReportBounced {
 		r.Code = provider.Word(e.Type)

@@ -50,13 +50,20 @@ func (s *sender) SendBatch(
 	}
 	refused := map[int]bool{}
 	for _, e := range said.Errors {
-		refused[e.Index] = true
+		if e.Index >= 0 && e.Index < len(of) {
+			refused[e.Index] = true
+		}
+	}
+	// Only the body says which e-mails are accepted. A repeat with the same key returns it again.
+	if len(said.Data)+len(refused) != len(of) {
+		return nil, &policy.Failure{
+			Category: policy.CategoryNetwork, Code: "incomplete_response", OutcomeUnknown: true,
+		}
 	}
 	for n, i := range of {
-		switch {
-		case refused[n]:
+		if refused[n] {
 			results[i].ExternalID, results[i].Err = s.Send(ctx, es[i])
-		case len(said.Data) > 0:
+		} else {
 			results[i].ExternalID = said.Data[0].ID
 			said.Data = said.Data[1:]
 		}

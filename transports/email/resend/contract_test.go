@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
@@ -42,6 +43,33 @@ func newContract(t *testing.T) (outbox.Transport, *transporttest.Provider) {
 		Refuse: func() { p.behave(quoting(422, "invalid_parameter")) },
 		Fail:   func() { p.behave(quoting(500, "application_error")) },
 		Hang:   func() { p.behave(hang) },
+		Batch: &transporttest.BatchFaults{
+			Copies: func(d outbox.Delivery) (n int) {
+				for _, c := range p.got() {
+					if d.Recipient != "nobody@example.test" {
+						n += strings.Count(c.body, d.Reference())
+					}
+				}
+				return n
+			},
+			Disconnect: func(*outbox.Delivery) {
+				p.behave(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+			},
+			Truncate: func(d *outbox.Delivery) {
+				d.Recipient = "nobody@example.test"
+				p.behave(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"data":[{"id":"1"},`)) })
+			},
+			Refuse: func(d *outbox.Delivery) {
+				d.Recipient = "nobody@example.test"
+				p.behave(func(w http.ResponseWriter, r *http.Request) {
+					if calls := p.got(); r.URL.Path != "/emails" {
+						p.accept(w, calls[len(calls)-1])
+						return
+					}
+					refuse(http.StatusUnprocessableEntity, "invalid_parameter")(w, r)
+				})
+			},
+		},
 		Keys: func() []string {
 			var keys []string
 			for _, c := range p.got() {

@@ -31,36 +31,28 @@ var errEvent = errors.New("not a Resend event")
 // parseEvent parses a webhook. relevant is false for an event that reports no outcome of an e-mail:
 // sent, opened, clicked, delivery_delayed, events about domains and contacts, and unknown events.
 func parseEvent(text []byte) (r outbox.DeliveryReport, relevant bool, err error) {
-	var kind struct {
-		Type string `json:"type"`
-	}
-	if err := json.Unmarshal(text, &kind); err != nil || kind.Type == "" {
+	var e event
+	if err := provider.Decode(text, &e); err != nil || e.Type == "" {
 		return r, false, errEvent
 	}
-	var e event
-	// called only for events whose structure is known
-	decode := func() error { return json.Unmarshal(text, &e) }
-	switch kind.Type {
+	switch e.Type {
 	case "email.delivered":
-		r.Status, err = outbox.ReportDelivered, decode()
+		r.Status = outbox.ReportDelivered
 	case "email.complained":
-		r.Status, err = outbox.ReportComplained, decode()
+		r.Status = outbox.ReportComplained
 	case "email.bounced":
-		r.Status, err = outbox.ReportBounced, decode()
+		r.Status = outbox.ReportBounced
 		r.Code = provider.Word(e.Data.Bounce.Type)
 		if subType := provider.Word(e.Data.Bounce.SubType); subType != "" {
 			r.Code += "/" + subType
 		}
 	case "email.failed":
-		r.Status, err = outbox.ReportFailed, decode()
+		r.Status = outbox.ReportFailed
 		r.Code = provider.Word(e.Data.Failed.Reason)
 	case "email.suppressed": // the address is on Resend's suppression list
-		r.Status, r.Code, err = outbox.ReportFailed, "suppressed", decode()
+		r.Status, r.Code = outbox.ReportFailed, "suppressed"
 	default:
 		return r, false, nil
-	}
-	if err != nil {
-		return r, false, errEvent
 	}
 	r.ExternalID, r.Reference = e.Data.EmailID, reference(e.Data.Tags)
 	if r.At, err = time.Parse(time.RFC3339, e.CreatedAt); err != nil ||

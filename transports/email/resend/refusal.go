@@ -107,10 +107,11 @@ func byStatus(status int) policy.Failure {
 		return policy.Failure{Category: policy.CategoryRateLimited}
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly, status >= 500:
 		return policy.Failure{Category: policy.CategoryNetwork, OutcomeUnknown: true}
-	case status >= 400:
+	case status == http.StatusBadRequest, status == http.StatusRequestEntityTooLarge,
+		status == http.StatusUnprocessableEntity, status == http.StatusUnavailableForLegalReasons:
 		return policy.Failure{Category: policy.CategoryRejected}
-	// a redirect or an invalid status: another server answers in place of Resend, perhaps only for
-	// a while
+	// a status that Resend does not document: another server answers in its place, perhaps only
+	// for a while
 	default:
 		return policy.Failure{Category: policy.CategoryRejected, Class: policy.Transient}
 	}

@@ -75,7 +75,7 @@ func TestRefusals(t *testing.T) {
 		{502, "", network, policy.Transient, 0, true, "http_502"},
 		{504, "", network, policy.Transient, 0, true, "http_504"},
 		{429, "no mail for ana@example.test", limited, policy.Transient, 0, false, "http_429"},
-		{418, strings.Repeat("x", 70), rejected, policy.Permanent, 0, false, "http_418"},
+		{418, strings.Repeat("x", 70), rejected, policy.Transient, 0, false, "http_418"},
 	} {
 		p.behave(refuse(c.status, c.name))
 		_, err := sender.Send(context.Background(), message())

@@ -22,7 +22,7 @@ type event struct {
 }
 
 // parseEvents returns the reports in a webhook. It skips events that report no outcome, and those
-// in which an argument of another application replaces a field.
+// without a time or an id.
 func parseEvents(body []byte) (reports []outbox.DeliveryReport, err error) {
 	var events []json.RawMessage
 	if err := json.Unmarshal(body, &events); err != nil || events == nil {
@@ -30,7 +30,8 @@ func parseEvents(body []byte) (reports []outbox.DeliveryReport, err error) {
 	}
 	for _, text := range events {
 		var e event
-		if json.Unmarshal(text, &e) != nil || e.Reference == "" && e.MessageID == "" {
+		if provider.Decode(text, &e) != nil || e.Timestamp == 0 ||
+			e.Reference == "" && e.MessageID == "" {
 			continue
 		}
 		r := outbox.DeliveryReport{

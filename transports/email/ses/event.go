@@ -3,7 +3,6 @@ package ses
 import (
 	"cmp"
 	"encoding/json"
-	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/transports/internal/provider"
@@ -15,18 +14,19 @@ type event struct {
 	EventType        string `json:"eventType"` // instead, for a configuration set
 	Mail             struct {
 		MessageID string `json:"messageId"`
+		Timestamp string `json:"timestamp"`
 	} `json:"mail"`
 	Delivery struct {
-		Timestamp time.Time `json:"timestamp"`
+		Timestamp string `json:"timestamp"`
 	} `json:"delivery"`
 	Bounce struct {
-		Type      string    `json:"bounceType"`    // Permanent, Transient, Undetermined
-		SubType   string    `json:"bounceSubType"` // General, MailboxFull, …
-		Timestamp time.Time `json:"timestamp"`
+		Type      string `json:"bounceType"`    // Permanent, Transient, Undetermined
+		SubType   string `json:"bounceSubType"` // General, MailboxFull, …
+		Timestamp string `json:"timestamp"`
 	} `json:"bounce"`
 	Complaint struct {
-		FeedbackType string    `json:"complaintFeedbackType"` // abuse, fraud, …
-		Timestamp    time.Time `json:"timestamp"`
+		FeedbackType string `json:"complaintFeedbackType"` // abuse, fraud, …
+		Timestamp    string `json:"timestamp"`
 	} `json:"complaint"`
 }
 
@@ -34,32 +34,38 @@ type event struct {
 // outcome, and for the test message that SES publishes when the topic is set.
 func parseEvent(m message) ([]outbox.DeliveryReport, error) {
 	var e event
-	if err := json.Unmarshal([]byte(m.Message), &e); err != nil {
+	if err := provider.Decode([]byte(m.Message), &e); err != nil {
 		if json.Valid([]byte(m.Message)) {
 			return nil, provider.Malformed("not an event of SES")
 		}
 		return nil, nil
 	}
 	r := outbox.DeliveryReport{ExternalID: e.Mail.MessageID}
+	var at string
 	switch cmp.Or(e.NotificationType, e.EventType) {
+	case "":
+		return nil, provider.Malformed("not an event of SES")
 	case "Delivery":
-		r.Status, r.At = outbox.ReportDelivered, e.Delivery.Timestamp
+		r.Status, at = outbox.ReportDelivered, e.Delivery.Timestamp
 	case "Bounce":
-		r.Status, r.At = outbox.ReportBounced, e.Bounce.Timestamp
+		r.Status, at = outbox.ReportBounced, e.Bounce.Timestamp
 		r.Code = provider.Word(e.Bounce.Type)
 		if subType := provider.Word(e.Bounce.SubType); subType != "" {
 			r.Code += "/" + subType
 		}
+		if r.Code == "Transient/General" { // perhaps an automatic reply to a delivered e-mail
+			at = cmp.Or(e.Mail.Timestamp, at)
+		}
 	case "Complaint":
-		r.Status, r.At = outbox.ReportComplained, e.Complaint.Timestamp
+		r.Status, at = outbox.ReportComplained, e.Complaint.Timestamp
 		r.Code = provider.Word(e.Complaint.FeedbackType)
 	case "Reject": // SES found a virus
 		r.Status, r.Code = outbox.ReportFailed, "rejected"
 	default:
 		return nil, nil
 	}
-	if r.At.IsZero() {
-		r.At, _ = time.Parse(time.RFC3339, m.Timestamp)
+	if r.At = provider.Time(at); r.At.IsZero() {
+		r.At = provider.Time(m.Timestamp)
 	}
 	return []outbox.DeliveryReport{r}, nil
 }

@@ -30,8 +30,8 @@ type StatusConfig struct {
 	Client *http.Client
 	// Plugin selects the outbox if DB contains several. Nil means the only one.
 	Plugin *outbox.Plugin
-	// OnError, if not nil, is called with the cause of every response with status 500. The error
-	// may contain private data.
+	// OnError, if not nil, is called with the cause of every failure that gets status 500. The
+	// error may contain private data.
 	OnError func(context.Context, error)
 	// Logger logs why a report was not recorded, without its content. Nil means no logging.
 	Logger *slog.Logger
@@ -40,7 +40,14 @@ type StatusConfig struct {
 // StatusHandler returns the endpoint for SNS. It stores each report on its record; see
 // outbox.RecordReport. It stores Delivery, Bounce and Complaint, and stores Reject as failed. A
 // repeated message changes nothing. It finds the record by the id that SES returns over SMTP, which
-// email/smtp stores as the external id.
+// email/smtp stores as the external id. An unknown id gets status 500 during the first minute after
+// its event, because the worker may not have stored it yet.
+//
+// SES reports an automatic reply as a bounce of the type Transient/General. Such a bounce is stored
+// with the time at which the e-mail was sent, so that it does not replace a Delivery.
+//
+// By default SNS repeats a message only three times, 20 seconds apart. Set a longer delivery policy
+// on the subscription, or reports are lost while the application is down for two minutes.
 //
 // The handler responds with
 //
@@ -56,7 +63,7 @@ func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 	hosts, err := endpoints(cfg.TopicARNs)
 	s := &subscriber{hosts: hosts, client: provider.Client(cfg.Client)}
 	reports := provider.Reports{
-		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError,
+		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError, ByExternalID: true,
 	}
 	read := func(r *http.Request, body []byte) ([]outbox.DeliveryReport, error) {
 		return s.receive(r.Context(), body)

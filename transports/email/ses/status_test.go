@@ -152,3 +152,15 @@ func TestStatusConfig(t *testing.T) {
 		require.NoError(t, err)
 	}
 }
+
+func TestAnAutomaticReplyDoesNotReplaceTheDelivery(t *testing.T) {
+	s := startSNS(t, time.Now().Add(time.Hour))
+	d := reporttest.Open(t, sqlitetest.Open(t), emailID)
+	h := s.handler(t, d)
+	reply := `{"eventType":"Bounce",` + mail + `,"delivery":[],"bounce":{"bounceType":"Transient",
+		"bounceSubType":"General","timestamp":"2017-08-05T00:41:02.669Z"}}`
+	for _, step := range [][2]string{{reply, "bounced"}, {delivery, "delivered"}, {reply, "delivered"}} {
+		require.Equal(t, http.StatusOK, d.Post(h, nil, s.signed(t, notification(step[0]))))
+		require.Contains(t, d.Report(), step[1])
+	}
+}

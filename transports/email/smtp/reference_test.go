@@ -21,6 +21,8 @@ func TestProvidersReturnTheReference(t *testing.T) {
 		{"smtp.sendgrid.net", "X-SMTPAPI", "", `{"unique_args": {"outbox": "1-m-1"}}`},
 		{"smtp.eu.sendgrid.net", "X-SMTPAPI", `{"category":"orders"}`, `{"category":"orders"}`},
 		{"SMTP.postmarkapp.com", "X-PM-Metadata-outbox", "", "1-m-1"},
+		{"smtp.postmarkapp.com", "X-PM-KeepID", "", "true"},
+		{"smtp.eu.mailgun.org", "X-Mailgun-Variables", "", `{"outbox": "1-m-1"}`},
 		{"mail.shop.example", "X-SMTPAPI", "", ""},
 		{"mail.shop.example", "X-PM-Metadata-outbox", "", ""},
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"gorm.io/gorm"
@@ -16,26 +17,39 @@ type Reports struct {
 	Plugin  *outbox.Plugin               // nil: the only one of DB
 	Logger  *slog.Logger                 // nil: no logging
 	OnError func(context.Context, error) // gets the causes that a retry may cure; may be nil
+	// ByExternalID means that the provider may return no reference for a message of this outbox.
+	ByExternalID bool
 }
+
+// early is how long after an event the worker may still have to store the external id.
+const early = time.Minute
+
+// errEarly makes the provider repeat a report that may be ahead of the worker.
+var errEarly = errors.New("no record has the id of this recent report yet")
 
 // Record stores a report. It needs no inbox for repeated webhooks, because the same report changes
 // nothing. Each report has its own transaction: concurrent webhooks can contain the same messages,
 // and would deadlock in larger transactions. A report for an unknown message is no error, because
-// the account may have other uses.
+// the account may have other uses, unless the worker may be about to store its external id.
 func (r Reports) Record(ctx context.Context, report outbox.DeliveryReport) error {
 	record := outbox.RecordReport
 	if r.Plugin != nil {
 		record = r.Plugin.RecordReport
 	}
 	db := r.DB.Session(&gorm.Session{NewDB: true, Context: ctx})
-	err := db.Transaction(func(tx *gorm.DB) error {
-		_, err := record(tx, report)
+	var found bool
+	err := db.Transaction(func(tx *gorm.DB) (err error) {
+		found, err = record(tx, report)
 		return err
 	})
 	if err != nil {
 		r.report(ctx, err)
+		return err
 	}
-	return err
+	if !found && r.ByExternalID && report.Reference == "" && time.Since(report.At).Abs() < early {
+		return errEarly
+	}
+	return nil
 }
 
 // report logs the type of an error, or its SQLSTATE. The text of the error may quote private data.
