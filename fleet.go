@@ -21,6 +21,10 @@ const DefaultRefresh = 30 * time.Second
 //
 // All processors call the same transports. A [Limit] therefore applies to them together, while the
 // Rate of a topic, its Breaker, and a [Pause] apply to one database.
+//
+// The processors have their own handles, so Enqueue does not wake them, even in the same process.
+// They find new messages at their next poll. A Listener belongs to one database, and is of no use
+// for the others.
 type Fleet struct {
 	// List returns the names of the databases, such as [VitessShards]. Run calls it at its start
 	// and then at every Refresh. It starts a processor for each new name, and ends those whose name
@@ -29,7 +33,8 @@ type Fleet struct {
 	List func(ctx context.Context) ([]string, error)
 	// Open opens a database and installs the outbox in it with db.Use. Nothing else may use the
 	// handle, because Run closes its pool when the processor has ended. While Open waits for one
-	// database, the others are served. Required.
+	// database, the others are served. Run does not wait for an Open that outlasts its context,
+	// and closes the handle that it returns later. Give each handle its own gorm.Config. Required.
 	Open func(ctx context.Context, name string) (*gorm.DB, error)
 	// Processor is the configuration of each processor. Its numbers, such as Concurrency, are for
 	// one database. Log lines have the name of the database as "database".
@@ -141,7 +146,7 @@ func (f *Fleet) start(ctx context.Context, name string, log *slog.Logger) {
 
 // serve opens the database of a member and delivers its messages until ctx ends.
 func (f *Fleet) serve(ctx context.Context, name string, m *member, log *slog.Logger) error {
-	db, err := f.Open(ctx, name)
+	db, err := f.open(ctx, name)
 	if db != nil { // also if the outbox could not be installed
 		defer func() { _ = store.Close(db) }() // nothing is left to do with it
 	}
@@ -158,6 +163,31 @@ func (f *Fleet) serve(ctx context.Context, name string, m *member, log *slog.Log
 	m.processor = processor
 	f.mu.Unlock()
 	return processor.Run(ctx)
+}
+
+// open calls Open, and stops waiting for it when ctx ends, because gorm.Open takes no context.
+func (f *Fleet) open(ctx context.Context, name string) (*gorm.DB, error) {
+	type result struct {
+		db  *gorm.DB
+		err error
+	}
+	opened := make(chan result)
+	go func() {
+		db, err := f.Open(ctx, name)
+		select {
+		case opened <- result{db, err}:
+		case <-ctx.Done():
+			if db != nil {
+				_ = store.Close(db) // nobody waits for it any more
+			}
+		}
+	}()
+	select {
+	case r := <-opened:
+		return r.db, r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // VitessShards returns a function for [Fleet].List that lists the shards of a Vitess keyspace, and

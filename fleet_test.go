@@ -5,9 +5,11 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
@@ -101,4 +103,19 @@ func TestAFleetServesTheOthersWhileADatabaseIsAway(t *testing.T) {
 	require.Contains(t, log, "cannot be listed")
 	require.Contains(t, log, "call db.Use")
 	require.NotContains(t, log, "secret")
+}
+
+func TestAFleetEndsWhileOpenWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		silent := make(chan struct{})
+		defer close(silent)
+		fleet := &outbox.Fleet{
+			List:      func(context.Context) ([]string, error) { return []string{"eu"}, nil },
+			Open:      func(context.Context, string) (*gorm.DB, error) { <-silent; return nil, context.Canceled },
+			Processor: outbox.ProcessorConfig{Transports: map[string]outbox.Transport{"email": outboxtest.NewRecorder()}},
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.NoError(t, fleet.Run(ctx))
+	})
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 	"gorm.io/gorm"
 )
@@ -29,15 +30,27 @@ import (
 // notification.
 const echoWithin = 5 * time.Second
 
+// pingAfter is how long the connection may be silent before the listener checks it. A proxy that
+// has lost its server can keep a connection open for ever.
+const pingAfter = 30 * time.Second
+
 // ErrNoNotifications means that notifications do not arrive on the connection. The usual cause is a
 // connection pooler in transaction mode. The processor continues to poll. Use a database handle
 // that connects to the server directly.
-var ErrNoNotifications = errors.New(
-	"pgwake: notifications do not arrive, probably because of a transaction pooler; " +
-		"connect directly to the server",
-)
+var ErrNoNotifications error = noNotifications{}
 
-// Listener is an [outbox.Listener] for PostgreSQL. It holds one connection while it listens.
+type noNotifications struct{}
+
+func (noNotifications) Error() string {
+	return "pgwake: notifications do not arrive, probably because of a transaction pooler; " +
+		"connect directly to the server"
+}
+
+// Code returns what the processor logs, which is never the text of an error.
+func (noNotifications) Code() string { return "no_notifications_behind_pooler" }
+
+// Listener is an [outbox.Listener] for PostgreSQL. It holds one connection while it listens, and
+// pings the server on it after 30 seconds without a notification.
 type Listener struct{ pool *sql.DB }
 
 var _ outbox.Listener = (*Listener)(nil)
@@ -110,11 +123,35 @@ func (l *Listener) listen(ctx context.Context, conn *pgx.Conn, channel string, h
 	}
 	heard() // earlier notifications were missed
 	for {
-		if _, err := conn.WaitForNotification(ctx); err != nil {
+		if err := wait(ctx, conn); err != nil {
 			return fmt.Errorf("pgwake: wait: %w", err)
 		}
 		heard()
 	}
+}
+
+// wait waits for a notification, and pings the server whenever none has arrived for a while.
+func wait(ctx context.Context, conn connection) error {
+	for {
+		waiting, cancel := context.WithTimeout(ctx, pingAfter)
+		_, err := conn.WaitForNotification(waiting)
+		cancel()
+		if ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		pinging, cancel := context.WithTimeout(ctx, echoWithin)
+		err = conn.Ping(pinging)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// connection is the part of a pgx.Conn that wait uses.
+type connection interface {
+	WaitForNotification(ctx context.Context) (*pgconn.Notification, error)
+	Ping(ctx context.Context) error
 }
 
 // subscribe executes LISTEN with a time limit.

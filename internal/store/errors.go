@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
 )
 
 // ErrorCode returns a code for a database error that is safe to log. Messages of drivers are not:
@@ -27,10 +28,17 @@ func ErrorCode(err error) string {
 		return "bad_connection"
 	case errors.Is(err, sql.ErrConnDone):
 		return "connection_reset"
-	case endsWith(err, "sql: database is closed"): // package sql exports no value
+	case PoolClosed(err):
 		return "database_closed"
+	case errors.Is(err, gorm.ErrRegistered): // as when handles share a gorm.Config
+		return "plugin_already_registered"
 	}
 	return cmp.Or(policy.FailureOf(err).Code, "unknown")
+}
+
+// PoolClosed reports whether the application has closed the pool, which then never works again.
+func PoolClosed(err error) bool {
+	return endsWith(err, "sql: database is closed") // package sql exports no value
 }
 
 func endsWith(err error, text string) bool { return strings.HasSuffix(err.Error(), text) }
