@@ -41,10 +41,11 @@ func (p Plugin) Migrate(db *gorm.DB) error {
 // tool. The dialect is "postgres", "mysql" (also for MariaDB), "sqlite" or "vitess", for MySQL on
 // several machines.
 //
-// Every statement is idempotent. On PostgreSQL, the statements also add the columns that are
-// missing in tables of an earlier release. Run them with a lock_timeout of a second or two: while
-// they wait for a long transaction, every Enqueue waits with them. MySQL has no such statement:
-// there, run Migrate, or the ALTER TABLE statements in the changelog. On SQLite, run Migrate.
+// Every statement is idempotent. On PostgreSQL, the statements also upgrade the tables of an
+// earlier release, except those of commit e405c32. Run them with a lock_timeout of a second or two:
+// while they wait for a long transaction, every Enqueue waits with them. On MySQL and SQLite they
+// do not change existing tables. Upgrade those with Migrate or, on MySQL, with the ALTER TABLE
+// statements in the changelog.
 func MigrationSQL(dialect string, p Plugin) (string, error) {
 	in, err := newInstallation(dialect, p)
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
+
+	"github.com/google/uuid"
 )
 
 // maxProviderKey is the longest key that all known providers accept. Resend has the lowest limit.
@@ -19,7 +21,7 @@ var escapeTenant = strings.NewReplacer("%", "%25", ":", "%3A")
 // tenant:key, where the first colon always ends the tenant, or the SHA-256 hash of this text if a
 // header cannot carry it. Only these keys are unique in no more than one table.
 func providerKey(tenant, key, messageID string) string {
-	if key == "" {
+	if key == "" || fromSQL(messageID) {
 		return messageID
 	}
 	full := escapeTenant.Replace(tenant) + ":" + key
@@ -28,6 +30,13 @@ func providerKey(tenant, key, messageID string) string {
 	}
 	sum := sha256.Sum256([]byte(full))
 	return hex.EncodeToString(sum[:])
+}
+
+// fromSQL reports whether a message id is a UUID that no release has made, because all use version
+// 7. A row written by SQL otherwise looks like one of commit be76d6c.
+func fromSQL(messageID string) bool {
+	id, err := uuid.Parse(messageID)
+	return err == nil && (id.Version() != 7 || id.String() != messageID)
 }
 
 func visibleASCII(s string) bool {

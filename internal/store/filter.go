@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
@@ -103,7 +104,7 @@ func (s *Store) conditions(f Filter) (terms []condition) {
 	add(f.IDFrom > 0, "id >= ?", f.IDFrom)
 	equal("topic", f.Topic)
 	equal("type", f.Type)
-	equal("message_id", f.MessageID)
+	add(f.MessageID != "", "message_id IN (?, ?)", spellings(f.MessageID)...)
 	equal("idempotency_key", f.IdempotencyKey)
 	equal("ordering_key", f.OrderingKey)
 	equal("recipient", f.Recipient)
@@ -134,7 +135,8 @@ func (s *Store) conditions(f Filter) (terms []condition) {
 func (f Filter) named() condition {
 	named := condition{"ordering_key = ?", []any{f.Named}}
 	if f.NamedMessage != "" {
-		named = condition{named.sql + " OR message_id = ?", append(named.args, f.NamedMessage)}
+		named.sql += " OR message_id IN (?, ?)"
+		named.args = append(named.args, spellings(f.NamedMessage)...)
 	}
 	if f.NamedRecipient {
 		named = condition{named.sql + " OR recipient = ?", append(named.args, f.Named)}
@@ -168,3 +170,6 @@ func (s *Store) Count(db *gorm.DB, f Filter, limit int) (int64, error) {
 	}
 	return s.countAtMost(db, s.conditions(f), limit)
 }
+
+// spellings returns a message id with and without hyphens, as rows from SQL have it on SQLite.
+func spellings(id string) []any { return []any{id, strings.ReplaceAll(id, "-", "")} }

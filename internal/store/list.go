@@ -152,6 +152,8 @@ func (s *Store) visible(reveal bool) string {
 		switch {
 		case c.name == s.options.TenantName:
 			columns = append(columns, s.sql[tenantText]+" AS tenant_id")
+		case c.name == "headers" && reveal: // a row from SQL can have any JSON there
+			columns = append(columns, s.sql[headersTerm]+" AS headers")
 		case c.name == "recipient" || c.name == "payload" || c.name == "headers":
 			if reveal {
 				columns = append(columns, c.name)

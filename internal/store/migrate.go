@@ -93,7 +93,13 @@ func (s *Store) missingFrom(db *gorm.DB, t table, has catalogue) (missing []stri
 		}
 	}
 	for _, index := range t.indexes {
-		if has["index "+index.name] {
+		invalid := has["invalid "+index.name]
+		if invalid && index.fair {
+			return nil, fmt.Errorf("the index %s, which fair claims need, is invalid; wait until "+
+				"it is built or, if its build was interrupted, run: REINDEX INDEX CONCURRENTLY %s",
+				index.name, s.beside(index.name))
+		}
+		if has["index "+index.name] || invalid { // Obstacles names the invalid ones
 			continue
 		}
 		if exists && index.fair {
@@ -182,11 +188,23 @@ func (i index) concurrently() string {
 const oldIndex = "_claim"
 
 func (s *Store) dropOldIndex() string {
-	schema, base := s.split()
-	if schema != "" {
-		schema += "."
+	_, base := s.split()
+	return "DROP INDEX IF EXISTS " + s.beside(base+oldIndex)
+}
+
+// beside returns the identifier of an index in the schema of the records.
+func (s *Store) beside(name string) string {
+	if schema, _ := s.split(); schema != "" {
+		name = schema + "." + name
 	}
-	return "DROP INDEX IF EXISTS " + s.engine.quote(schema+base+oldIndex)
+	return s.engine.quote(name)
+}
+
+// guardName is the name of the constraint or trigger that keeps a row written by plain SQL from
+// being stuck or from stopping its topic.
+func (s *Store) guardName() string {
+	_, base := s.split()
+	return base + "_sound"
 }
 
 // indexes returns all indexes of the records. There are few, because each one adds to the cost of

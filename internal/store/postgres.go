@@ -94,6 +94,7 @@ WITH c AS (SELECT {now} + (?) * interval '1 microsecond' AS at) SELECT at FROM c
 		notifySQL:          postgresNotify,
 		obstaclesSQL:       postgresObstacles,
 		tenantTerm:         `{tenant} = CAST(? AS {tenant type})`,
+		headersTerm:        `CASE WHEN jsonb_typeof(headers) = 'object' THEN headers END`,
 		tenantText:         `CAST({tenant} AS text)`,
 		anyTenantTerm:      `{tenant} = ANY(ARRAY(` + tenantsWithKeys + `))`,
 		idsTerm: `id = ANY(ARRAY(

@@ -37,21 +37,52 @@ func (postgres) script(s *Store) []string {
 	for _, t := range s.tables()[:3] { // no release has added a column to the others
 		added = append(added, s.addColumns(t))
 	}
-	return s.plainScript(added...)
+	return s.plainScript(append(added, postgresGuard(s)...)...)
+}
+
+// postgresSound holds for the values of an unfinished record that claims can work with. Enqueue
+// writes no others, but the drivers of other languages do.
+const postgresSound = `ordering_key <> '' AND due_at > '-infinity' AND due_at < ` + year10000 + `
+  AND expires_at > '-infinity' AND expires_at < ` + year10000
+
+const year10000 = `'10000-01-01 00:00+00'`
+
+// postgresGuard returns the statements that correct the unfinished records that are not sound, and
+// make the table refuse more of them. NOT VALID saves reading the finished ones.
+func postgresGuard(s *Store) []string {
+	names := s.names()
+	name := s.engine.quote(s.guardName())
+	return []string{
+		names.Replace(`UPDATE {table} SET ordering_key = nullif(ordering_key, ''),
+  due_at = greatest(least(due_at, '9999-01-01 00:00+00'), 'epoch'),
+  expires_at = CASE WHEN expires_at < ` + year10000 + ` THEN greatest(expires_at, 'epoch') END
+WHERE (` + unordered + `
+    OR ` + ordered + `)
+  AND NOT (` + postgresSound + `)`),
+		names.Replace(`ALTER TABLE {table} DROP CONSTRAINT IF EXISTS ` + name + `,
+  ADD CONSTRAINT ` + name + ` CHECK (sent_at IS NOT NULL OR dead_at IS NOT NULL
+  OR ` + postgresSound + `) NOT VALID`),
+	}
 }
 
 // postgresCatalogue reads the catalogue of a table. Unlike a query of the table itself, it waits
-// for no lock, and its result always has the same columns.
+// for no lock, and its result always has the same columns. A name without a schema means the first
+// table on the search path, as it does in every other statement.
 const postgresCatalogue = `
-WITH t AS (
-	SELECT c.oid, c.reloptions FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
-	WHERE n.nspname = coalesce(nullif(CAST(? AS text), ''), current_schema()) AND c.relname = CAST(? AS text)
+WITH path AS (
+	SELECT coalesce(nullif(ARRAY[CAST(? AS text)], '{""}'), CAST(current_schemas(false) AS text[])) AS schemas
+), t AS (
+	SELECT c.oid, c.reloptions FROM path, pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
+	WHERE n.nspname = ANY(schemas) AND c.relname = CAST(? AS text)
+	ORDER BY array_position(schemas, CAST(n.nspname AS text)) LIMIT 1
 )
 SELECT 'column ' || a.attname FROM t JOIN pg_attribute AS a ON a.attrelid = t.oid
 WHERE a.attnum > 0 AND NOT a.attisdropped
 UNION ALL
-SELECT 'index ' || c.relname
+SELECT CASE WHEN i.indisvalid THEN 'index ' ELSE 'invalid ' END || c.relname
 FROM t JOIN pg_index AS i ON i.indrelid = t.oid JOIN pg_class AS c ON c.oid = i.indexrelid
+UNION ALL
+SELECT 'guard ' || k.conname FROM t JOIN pg_constraint AS k ON k.conrelid = t.oid
 UNION ALL
 SELECT 'options' FROM t WHERE reloptions IS NOT NULL`
 
@@ -69,6 +100,9 @@ func (postgres) missing(s *Store, db *gorm.DB) (missing []string, err error) {
 			return nil, err
 		}
 		missing = append(missing, more...)
+		if i == 0 && !has["guard "+s.guardName()] {
+			missing = append(missing, postgresGuard(s)...)
+		}
 		if i == 0 && len(has) > 0 && !has["options"] {
 			missing = append(missing,
 				"ALTER TABLE "+s.engine.quote(t.name)+" SET ("+queueOptions+")")
@@ -111,6 +145,10 @@ const postgresObstacles = `
 WITH i AS (SELECT CAST(pg_get_serial_sequence('{table}', 'id') AS regclass) AS sequence)
 SELECT 'row-level security applies to this role and may hide messages from it; give the processors a role with BYPASSRLS'
 WHERE row_security_active('{table}')
+UNION ALL
+SELECT 'the index ' || CAST(indexrelid AS regclass) || ' is invalid, so queries cannot use it; unless it is being built, run: ' ||
+	'REINDEX INDEX CONCURRENTLY ' || CAST(indexrelid AS regclass)
+FROM pg_index WHERE indrelid = to_regclass('{table}') AND NOT indisvalid
 UNION ALL
 SELECT 'the encoding of the database is ' || current_setting('server_encoding') ||
 	', so Enqueue fails for texts with other characters; use a database with the encoding UTF8'

@@ -84,8 +84,6 @@ func (returning) takeTokens(
 
 func (returning) chunk(db *gorm.DB, step func(db *gorm.DB) error) error { return step(db) }
 
-func (returning) script(s *Store) []string { return s.plainScript() }
-
 // plainScript returns the statements that create the tables, then more, then those that create the
 // indexes.
 func (s *Store) plainScript(more ...string) (statements []string) {

@@ -41,7 +41,8 @@ func Savepoint(tx *gorm.DB, fn func() error) (err error) {
 			err = fmt.Errorf("%w (the whole transaction was rolled back)", err)
 		}
 	}()
-	if err = fn(); err == nil {
+	err = fn()
+	if err == nil {
 		err = run("RELEASE")
 		released = err == nil
 	}

@@ -47,10 +47,12 @@ const sqliteCatalogue = `
 WITH t AS (SELECT ? AS name)
 SELECT 'column ' || c.name FROM t JOIN pragma_table_info(t.name) AS c
 UNION ALL
-SELECT 'index ' || i.name FROM t JOIN sqlite_master AS i ON i.tbl_name = t.name AND i.type = 'index'`
+SELECT 'index ' || i.name FROM t JOIN sqlite_master AS i ON i.tbl_name = t.name AND i.type = 'index'
+UNION ALL
+SELECT 'guard ' || g.name FROM t JOIN sqlite_master AS g ON g.tbl_name = t.name AND g.type = 'trigger'`
 
 func (sqlite) missing(s *Store, db *gorm.DB) (missing []string, err error) {
-	for _, t := range s.tables() {
+	for i, t := range s.tables() {
 		has, err := readCatalogue(db, sqliteCatalogue, t.name)
 		if err != nil {
 			return nil, err
@@ -60,8 +62,26 @@ func (sqlite) missing(s *Store, db *gorm.DB) (missing []string, err error) {
 			return nil, err
 		}
 		missing = append(missing, more...)
+		if i == 0 && !has["guard "+s.guardName()] {
+			missing = append(missing, sqliteGuard(s)...)
+		}
 	}
 	return missing, nil
+}
+
+func (sqlite) script(s *Store) []string { return s.plainScript(sqliteGuard(s)...) }
+
+// sqliteGuard is like postgresGuard. It uses a trigger, because SQLite cannot add a constraint to a
+// table. It also checks that the times are times, because SQLite stores any value in any column.
+func sqliteGuard(s *Store) []string {
+	names := s.names()
+	return []string{
+		names.Replace(`UPDATE {table} SET ordering_key = NULL WHERE ordering_key = '' AND ` + ordered),
+		names.Replace(`CREATE TRIGGER IF NOT EXISTS ` + s.engine.quote(s.guardName()) + ` BEFORE INSERT ON {table}
+WHEN new.ordering_key = '' OR typeof(new.due_at) <> 'text' OR julianday(new.due_at) IS NULL
+  OR new.expires_at IS NOT NULL AND (typeof(new.expires_at) <> 'text' OR julianday(new.expires_at) IS NULL)
+BEGIN SELECT RAISE(ABORT, 'outbox: ordering_key is empty, or due_at or expires_at is not a time'); END`),
+	}
 }
 
 // sqliteObstacles describes what makes readers and writers wait for each other. A database in
@@ -149,6 +169,7 @@ func (sqlite) queries() queries {
 		unfinishedCountSQL:    unfinishedRecords + sqliteCount,
 		orderedCountSQL:       orderedRecords + sqliteCount,
 		tenantTerm:            `{tenant} = CAST(? AS {tenant type})`,
+		headersTerm:           `CASE WHEN json_valid(headers) AND json_type(headers) = 'object' THEN headers END`,
 		tenantText:            `CAST({tenant} AS text)`,
 		anyTenantTerm:         `{tenant} IN (` + tenantsWithKeys + `)`,
 		idsTerm:               `id IN (SELECT CAST(value AS bigint) FROM json_each(?))`,

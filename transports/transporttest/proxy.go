@@ -17,7 +17,7 @@ type Proxy struct {
 	moved         *sync.Cond // signals a change of held, refuse or ended
 	held          bool       // data from the server is held back
 	refuse, ended bool
-	breakAfter    *int                  // bytes of the next response that pass before its connection is closed
+	breakAfter    *int                  // see Break; nil: no break is due
 	links         map[net.Conn]net.Conn // from the client's connection to the server's
 }
 

@@ -57,7 +57,8 @@ func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 	}
 	keys := slices.Clone(cfg.SigningKeys)
 	reports := provider.Reports{
-		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError, ByExternalID: true,
+		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError,
+		ByExternalID: true,
 	}
 	read := func(_ *http.Request, body []byte) ([]outbox.DeliveryReport, error) {
 		return parseWebhook(keys, body, time.Now())

@@ -63,7 +63,8 @@ func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 	hosts, err := endpoints(cfg.TopicARNs)
 	s := &subscriber{hosts: hosts, client: provider.Client(cfg.Client)}
 	reports := provider.Reports{
-		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError, ByExternalID: true,
+		DB: cfg.DB, Plugin: cfg.Plugin, Logger: cfg.Logger, OnError: cfg.OnError,
+		ByExternalID: true,
 	}
 	read := func(r *http.Request, body []byte) ([]outbox.DeliveryReport, error) {
 		return s.receive(r.Context(), body)

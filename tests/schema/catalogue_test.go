@@ -1,0 +1,32 @@
+package schema
+
+import (
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+func TestASchemaInFrontGetsNoSecondOutbox(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	r.Enqueue(1, outbox.Message{})
+	r.Exec("CREATE SCHEMA front")
+	db := r.Open(rig.Setting("search_path", "front, public"))
+	require.NoError(t, outbox.Migrate(db))
+	require.EqualValues(t, 1, rig.Count(t, db, "outbox"))
+}
+
+func TestAnInvalidIndexForFairClaimsIsRefused(t *testing.T) {
+	t.Parallel()
+	db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
+	fair := outbox.Plugin{Fair: true}
+	require.NoError(t, fair.Migrate(db))
+	rig.Exec(t, db, "UPDATE pg_index SET indisvalid = false WHERE indexrelid = to_regclass('outbox_fair')")
+	const repair = `REINDEX INDEX CONCURRENTLY "outbox_fair"`
+	require.ErrorContains(t, fair.Migrate(db), repair)
+	rig.Exec(t, db, repair)
+	require.NoError(t, fair.Migrate(db))
+}
