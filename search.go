@@ -146,7 +146,7 @@ func (in *installation) searchText(db *gorm.DB, o SearchOptions) (SearchResult, 
 // messageID returns a text as a message id, or nothing if it is none.
 func messageID(text string) string {
 	id, err := uuid.Parse(text)
-	if err != nil || len(text) != len(uuid.Nil.String()) {
+	if err != nil || len(text) > len(uuid.Nil.String()) { // with or without hyphens
 		return ""
 	}
 	return id.String()

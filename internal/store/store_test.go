@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
 )
 
 type stateError struct{ error }
@@ -93,4 +94,8 @@ func TestChunkLen(t *testing.T) {
 		{Payload: make([]byte, insertBytes/2)}, {Payload: make([]byte, insertBytes/2)}, {}, {Payload: []byte{1}},
 	}
 	require.Equal(t, 3, chunkLen(half))
+}
+
+func TestTheLogNamesAPluginThatIsRegisteredTwice(t *testing.T) {
+	require.Equal(t, "plugin_already_registered", ErrorCode(gorm.ErrRegistered))
 }

@@ -310,6 +310,9 @@ func TestSchema_MigrateRepairsAnOlderTable(t *testing.T) {
 					return found
 				}
 				before := names()
+				if db.Name() == "sqlite" { // no earlier release had it, and it keeps columns from being dropped
+					rig.Exec(t, db, "DROP TRIGGER outbox_sound")
+				}
 				for _, statement := range damage {
 					if db.Name() == "mysql" {
 						if strings.Contains(statement, " WHERE ") || strings.HasSuffix(statement, "_failing") {
