@@ -2,11 +2,10 @@ package outbox
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
@@ -57,7 +56,7 @@ func (in *installation) explain(db *gorm.DB, id int64) (string, error) {
 		r.DueAt = *r.DueBeforeHold
 	}
 	why := r.reason(now)
-	if r.Status.Dead() {
+	if r.Status.Dead() && r.RedactedAt == nil {
 		why += in.remedy(id)
 	}
 	if r.RedactedAt != nil {
@@ -80,12 +79,12 @@ func (in *installation) explain(db *gorm.DB, id int64) (string, error) {
 		return "", wrap("explain", err)
 	}
 	why += held
-	if r.Status == StatusPending && !r.DueAt.After(now) && held == "" {
-		claimed, err := in.store.RecentlyClaimedTopics(db)
+	if r.claimable(now) && held == "" {
+		services, err := in.store.Services(db, []string{r.Topic})
 		if err != nil {
 			return "", wrap("explain", err)
 		}
-		why += suspicion(r.Topic, claimed, now.Sub(r.DueAt))
+		why += whyUnclaimed(services[r.Topic], now.Sub(r.DueAt), now)
 	}
 	return fmt.Sprintf("Record %d of topic %s %s.%s", r.ID, r.Topic, why, r.explainHistory()), nil
 }
@@ -265,20 +264,30 @@ func text(s *string) string {
 	return *s
 }
 
-// suspicion suggests why a due record may not have been claimed.
-func suspicion(topic string, claimed []string, due time.Duration) string {
+// claimable reports whether the record waits for nothing but a claim.
+func (r Record) claimable(now time.Time) bool {
+	if r.Status == StatusProcessing {
+		return r.LeasedUntil != nil && !r.LeasedUntil.After(now)
+	}
+	return r.Status == StatusPending && !r.DueAt.After(now)
+}
+
+// whyUnclaimed says what is known about the processors of a record that has been due for so long.
+func whyUnclaimed(s store.Service, due time.Duration, now time.Time) string {
 	switch {
-	case !slices.Contains(claimed, topic):
-		text := fmt.Sprintf(
-			"; if this persists, no running processor has a transport for topic %q", topic,
-		)
-		if len(claimed) > 0 {
-			text += " (recently claimed: " + strings.Join(claimed, ", ") + ")"
-		}
-		return text
-	case due >= behindAfter:
-		return "; processors have recently claimed its topic, so they may be behind"
-	default:
+	case s.Unserved && due < store.UnservedAfter:
+		return "; if this persists, no running processor has a transport for its topic"
+	case s.Unserved && s.LastServed.IsZero():
+		return "; no processor has served this topic; start one that has a transport for it"
+	case s.Unserved:
+		return "; no processor has served this topic since " + at(&s.LastServed)
+	case due < behindAfter:
 		return ""
+	case s.Alive || now.Sub(s.LastServed) < behindAfter:
+		return "; processors serve its topic, so they may be behind"
+	case s.LastServed.IsZero():
+		return "; no recent attempt on its topic is recorded"
+	default:
+		return "; the last recorded attempt on its topic was at " + at(&s.LastServed)
 	}
 }

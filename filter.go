@@ -34,6 +34,8 @@ type Filter struct {
 	EndedTo        time.Time // ended before this time
 	All            bool      // all records; requires that no field above is set
 
+	Report ReportStatus // what the provider has reported, such as ReportBounced; not with All
+
 	Limit int // maximum number of records; zero: no limit
 }
 
@@ -52,7 +54,7 @@ func (in *installation) selection(f Filter) (store.Filter, error) {
 	var found problems
 	for _, field := range []struct{ name, value string }{
 		{"Topic", f.Topic}, {"Type", f.Type}, {"IdempotencyKey", f.IdempotencyKey},
-		{"OrderingKey", f.OrderingKey},
+		{"OrderingKey", f.OrderingKey}, {"TenantID", f.TenantID},
 		{"Category", f.Category}, {"Code", f.Code},
 	} {
 		found.add(checkText(field.name, field.value, maxName))
@@ -70,8 +72,8 @@ func (in *installation) selection(f Filter) (store.Filter, error) {
 	selection := store.Filter{
 		IDs: f.IDs, IDFrom: f.IDFrom, Topic: f.Topic, Type: f.Type, AnyTenant: f.TenantID == "",
 		IdempotencyKey: f.IdempotencyKey, OrderingKey: f.OrderingKey, Recipient: f.Recipient,
-		BlocksKey: f.BlocksKey,
-		Statuses:  f.Statuses, Category: f.Category, Code: f.Code, NoCode: f.NoCode,
+		BlocksKey: f.BlocksKey, Report: string(f.Report),
+		Statuses: f.Statuses, Category: f.Category, Code: f.Code, NoCode: f.NoCode,
 		EnqueuedFrom: f.EnqueuedFrom, EnqueuedTo: f.EnqueuedTo,
 		EndedFrom: f.EndedFrom, EndedTo: f.EndedTo,
 	}
@@ -124,6 +126,9 @@ func (f Filter) check(found *problems) {
 		"IDs contains an id below 1")
 	found.unless(f.IDFrom >= 0, "IDFrom is %d, must not be negative", f.IDFrom)
 	found.unless(f.Code == "" || !f.NoCode, "Code and NoCode are both set; keep one")
+	reports := []ReportStatus{"", ReportDelivered, ReportFailed, ReportBounced, ReportComplained}
+	found.unless(slices.Contains(reports, f.Report),
+		"Report must be delivered, failed, bounced or complained")
 	found.unless(f.Limit >= 0, "Limit is %d, must not be negative", f.Limit)
 	found.unless(f.Statuses == nil || len(f.Statuses) > 0, "Statuses is an empty list")
 	for _, status := range f.Statuses {

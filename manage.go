@@ -16,8 +16,8 @@ const maxChunk = 10000
 type PurgeOptions struct {
 	Before    time.Time     // records that ended before this time
 	OlderThan time.Duration // or records that ended longer ago than this, by the database clock
-	Filter    Filter        // only these records; zero: all. Only a DryRun can have a Limit
-	DryRun    bool          // count the records without deleting them, at most Filter.Limit
+	Filter    Filter        // only these records; zero: all. Its Limit is the maximum number
+	DryRun    bool          // count the records without deleting them
 	ChunkSize int           // records examined per statement, 1 to 10,000; zero: 1000
 
 	// Progress is called after each chunk, with the number of records deleted so far. Nil: it is
@@ -26,7 +26,8 @@ type PurgeOptions struct {
 }
 
 // Purge deletes records that ended before a given time, and returns their number. Their idempotency
-// keys can then be used again. Messages that block their ordering key are kept.
+// keys can then be used again. Messages that block their ordering key are kept. A Recipient
+// matches as it does for [Redact].
 //
 // Purge works in short transactions of its own, with pauses that leave the database to the
 // processors. It stops when the context of the handle ends. Records deleted by then stay deleted
@@ -71,8 +72,6 @@ func (in *installation) purgeSelection(db *gorm.DB, o *PurgeOptions) (store.Filt
 	between(&found, "ChunkSize", o.ChunkSize, 1, maxChunk)
 	found.unless(o.Before.IsZero() != (o.OlderThan == 0), "set one of Before and OlderThan")
 	found.unless(o.OlderThan >= 0, "OlderThan is %v, must be above 0", o.OlderThan)
-	found.unless(f.Limit == 0 || o.DryRun,
-		"Filter.Limit is %d, but only the count of a DryRun has a limit", f.Limit)
 	for _, status := range f.Statuses {
 		found.unless(status.Terminal(),
 			"records that are %s have not ended and are never purged", status)
@@ -81,7 +80,7 @@ func (in *installation) purgeSelection(db *gorm.DB, o *PurgeOptions) (store.Filt
 		f.All = false
 		f.Statuses = terminalStatuses()
 	}
-	selection, err := in.selection(f)
+	selection, err := in.personal(f)
 	found.add(err)
 	found.add(ownTransactions(db))
 	return selection, found.err("purge")
@@ -99,6 +98,10 @@ type RedriveOptions struct {
 	// Rate is how many of the records become due per second, so that the provider is not
 	// overloaded. 0.001 to 1,000,000; zero: all at once.
 	Rate float64
+	// NewRecipient is the corrected address to which SendAgain sends the copies. The Filter must
+	// then have IDs, a MessageID or a Recipient. Redrive refuses it: see [Revise]. Empty:
+	// unchanged.
+	NewRecipient string
 	// DryRun counts the records without changing them.
 	DryRun bool
 	// Progress is called after each chunk, with the number of records redriven so far. Nil: it is
@@ -134,10 +137,16 @@ func (p Plugin) Redrive(db *gorm.DB, o RedriveOptions) (int64, error) {
 	n, err := in.store.Redrive(db, selection, o.Rate, store.Bulk{
 		Limit: o.Filter.Limit, DryRun: o.DryRun, Progress: o.Progress,
 	})
+	if n > 0 && !o.DryRun {
+		in.notify(db)
+	}
 	return n, wrap("redrive", err)
 }
 
 func (in *installation) redriveSelection(db *gorm.DB, o RedriveOptions) (store.Filter, error) {
+	if o.NewRecipient != "" {
+		return store.Filter{}, invalid("redrive: NewRecipient is for SendAgain; use Revise")
+	}
 	selection, err := in.failed(o.Filter)
 	if err == nil {
 		again := func(s Status) bool { return s == StatusPending || s.Dead() }

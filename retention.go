@@ -4,18 +4,20 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
 
-// Retention sets how long the outbox keeps records after their end. [Processor.Run] and
-// [RunRetention] delete older ones, as [Purge] does: a little at a time, in short transactions that
-// leave most of the database's time to deliveries. All processes together cost as much as one, and
+// Retention sets how long the outbox keeps records after their end. [Processor.Run], [RunRetention]
+// and [ApplyRetention] delete older ones a little at a time, in short transactions that leave
+// most of the database's time to deliveries. All processes together cost as much as one, and
 // any of them continues when another one ends.
 //
-// A record that blocks its ordering key stays. Idempotency keys are deleted with their records, so
+// A record stays if it blocks its ordering key, or if the database refuses to delete it, as for a
+// foreign key. Idempotency keys are deleted with their records, so
 // keep these for longer than a request may be repeated.
 type Retention struct {
 	// Sent is the age of messages that were sent, cancelled, expired or dropped by
@@ -33,8 +35,13 @@ type Retention struct {
 	//
 	// If the Sink writes elsewhere, such as to a file, it must make that durable before it returns,
 	// and receives the records again if the process or the database fails before the commit. No
-	// record is missing then, and some can be there twice: whoever reads them needs the ID.
+	// record is missing then, and some can be there twice: readers keep one of each MessageID.
+	// The ID is unique only within one database.
 	Sink func(tx *gorm.DB, records []Record) error
+	// Topics limits RunRetention and ApplyRetention to the records of these topics. Nil: all
+	// topics. A processor refuses it, because it deletes in the topics that it delivers. Markers
+	// have no topic.
+	Topics []string
 }
 
 // ages returns the ages that are set.
@@ -55,6 +62,10 @@ func (r Retention) check(found *problems) {
 	}{{"Sent", r.Sent}, {"Dead", r.Dead}, {"Consumed", r.Consumed}} {
 		found.unless(age.age >= 0, "Retention.%s is %v, must not be negative", age.name, age.age)
 	}
+	found.unless(r.Topics == nil || len(r.Topics) > 0, "Retention.Topics is an empty list")
+	for _, topic := range r.Topics {
+		found.addIn("Retention.Topics", checkTopicName(topic))
+	}
 }
 
 // RunRetention does what [Processor.Run] does for [ProcessorConfig].Retention, until ctx ends. It
@@ -70,23 +81,69 @@ func RunRetention(ctx context.Context, db *gorm.DB, r Retention, log *slog.Logge
 func (p Plugin) RunRetention(
 	ctx context.Context, db *gorm.DB, r Retention, log *slog.Logger,
 ) error {
+	c, err := p.cleaner(db, r, log)
+	if err == nil {
+		c.run(ctx)
+	}
+	return err
+}
+
+// ApplyRetention deletes the records and markers that are too old now, and returns. It is for
+// schedulers, after [Processor.ProcessAll]. Limit its time with ctx: when ctx ends, it returns
+// false and no error, and the next call continues with the oldest record that is left to delete.
+//
+// It returns [ErrInvalid] as [RunRetention] does, and the first error of the database or the Sink.
+// Records that the database refuses to delete are passed over and logged to slog.Default().
+func ApplyRetention(ctx context.Context, db *gorm.DB, r Retention) (complete bool, err error) {
+	return Plugin{}.ApplyRetention(ctx, db, r)
+}
+
+// ApplyRetention is like the function [ApplyRetention], for the plugin's table.
+func (p Plugin) ApplyRetention(
+	ctx context.Context, db *gorm.DB, r Retention,
+) (complete bool, err error) {
+	c, err := p.cleaner(db, r, nil)
+	if err != nil {
+		return false, err
+	}
+	c.sweep, err = c.in.store.SweepFromOldest(db.WithContext(ctx), c.stored(r))
+	for more := true; more && err == nil && ctx.Err() == nil; {
+		more, err = c.turn(ctx, r)
+	}
+	if ctx.Err() != nil {
+		return false, nil
+	}
+	return err == nil, wrap("retention", err)
+}
+
+// cleaner validates a retention that belongs to no processor, and returns its cleaner.
+func (p Plugin) cleaner(db *gorm.DB, r Retention, log *slog.Logger) (*cleaner, error) {
 	in, err := p.find(db)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var found problems
 	r.check(&found)
 	found.unless(len(r.ages()) > 0, "Retention has no age")
 	found.add(ownTransactions(db))
-	if err := found.err("retention"); err != nil {
-		return err
-	}
 	if log == nil {
 		log = defaultLogger()
 	}
-	c := cleaner{in: in, db: db, log: log, retention: func() Retention { return r }}
-	c.run(ctx)
-	return nil
+	return &cleaner{
+		in: in, db: db, log: log, retention: func() (Retention, bool) { return r, true },
+	}, found.err("retention")
+}
+
+// newCleaner returns the cleaner of a processor.
+func newCleaner(
+	in *installation, db *gorm.DB, cfg ProcessorConfig, settings *settingsSource,
+) cleaner {
+	r := cfg.Retention
+	r.Topics = sortedKeys(cfg.topics())
+	return cleaner{
+		in: in, db: db, log: cfg.Logger, poll: cfg.PollInterval,
+		retention: func() (Retention, bool) { return settings.retention(r) },
+	}
 }
 
 // cleaner deletes old records while a process runs.
@@ -94,7 +151,8 @@ type cleaner struct {
 	in        *installation
 	db        *gorm.DB
 	log       *slog.Logger
-	retention func() Retention // the current one
+	retention func() (r Retention, known bool) // the current one
+	poll      time.Duration                    // shortest time between two looks
 	sweep     store.Sweep
 	warned    time.Time // when a failure was last logged
 	reminded  time.Time // when remind was last called
@@ -102,7 +160,9 @@ type cleaner struct {
 
 const (
 	// cleanEvery is the longest time between two looks for old records.
-	cleanEvery = time.Minute
+	cleanEvery = time.Hour
+	// retryEvery is the longest time until a failure is followed by another try.
+	retryEvery = time.Minute
 	// remindAfter is the age from which kept records are worth a line in the log.
 	remindAfter = 30 * 24 * time.Hour
 	// remindUpTo is the number of records at which the count of them stops.
@@ -119,21 +179,31 @@ func (c cleaner) start(ctx context.Context) (wait func()) {
 	return func() { <-done }
 }
 
-// run deletes old records until ctx ends. Without a retention, it reminds of them once a day. It
+// run deletes old records until ctx ends, and reminds once a day of those that nothing deletes. It
 // does so only after a while, because a process that ends at once has other work.
 func (c *cleaner) run(ctx context.Context) {
-	c.reminded = time.Now().Add(cleanEvery - 24*time.Hour)
+	c.reminded = time.Now().Add(time.Minute - 24*time.Hour)
+	var next time.Time     // of the next look
+	var sent time.Duration // age at the last look, which an operator can change
 	for ctx.Err() == nil {
-		r := c.retention()
-		if r.Sent == 0 && time.Since(c.reminded) >= 24*time.Hour {
-			c.remind(ctx)
+		r, known := c.retention()
+		if known && time.Since(c.reminded) >= 24*time.Hour {
+			c.remind(ctx, r)
 		}
-		more := false
-		if len(r.ages()) > 0 {
-			more = c.turn(ctx, r)
+		if !known || len(r.ages()) == 0 || r.Sent == sent && time.Now().Before(next) {
+			pause(ctx, time.Second)
+			continue
 		}
-		if !more {
-			pause(ctx, r.interval())
+		more, err := c.turn(ctx, r)
+		wait := r.interval()
+		if err != nil {
+			c.warn(ctx, err)
+			wait = min(wait, retryEvery)
+		}
+		sent = r.Sent
+		next = time.Now().Add(max(wait, c.poll))
+		if more && err == nil {
+			next = time.Time{}
 		}
 	}
 }
@@ -149,18 +219,32 @@ func (r Retention) interval() time.Duration {
 }
 
 // turn deletes old records for a moment, and reports whether there are more.
-func (c *cleaner) turn(ctx context.Context, r Retention) (more bool) {
+func (c *cleaner) turn(ctx context.Context, r Retention) (more bool, err error) {
 	within, cancel := context.WithTimeout(ctx, time.Minute) // a connection can be dead
 	defer cancel()
-	more, err := c.in.store.DeleteOld(c.db.WithContext(within), store.Retention{
-		Sent: r.Sent, Dead: r.Dead, Consumed: r.Consumed, Sink: c.sink(r.Sink),
-	}, &c.sweep)
-	if err != nil && ctx.Err() == nil && time.Since(c.warned) >= time.Minute {
+	more, err = c.in.store.DeleteOld(c.db.WithContext(within), c.stored(r), &c.sweep)
+	if refused := c.sweep.TakeRefused(); refused.Count > 0 {
+		c.log.Warn("outbox: the database refuses to delete old records, so they stay",
+			"table", c.in.plugin.Table, "records", refused.Count, "id", refused.ID,
+			"error", store.ErrorCode(refused.Err))
+	}
+	return more, err
+}
+
+// stored converts a retention for the store.
+func (c *cleaner) stored(r Retention) store.Retention {
+	return store.Retention{
+		Sent: r.Sent, Dead: r.Dead, Consumed: r.Consumed, Topics: r.Topics, Sink: c.sink(r.Sink),
+	}
+}
+
+// warn logs a failure, at most once a minute.
+func (c *cleaner) warn(ctx context.Context, err error) {
+	if ctx.Err() == nil && time.Since(c.warned) >= time.Minute {
 		c.warned = time.Now()
 		c.log.Warn("outbox: old records not deleted, will try again",
 			"table", c.in.plugin.Table, "error", store.ErrorCode(err))
 	}
-	return more && err == nil
 }
 
 // sink returns a function that passes the records with these ids to the Sink of a retention. It is
@@ -185,20 +269,39 @@ func (c *cleaner) sink(
 	}
 }
 
-// remind logs how many records are old although nothing deletes them.
-func (c *cleaner) remind(ctx context.Context) {
+// remind logs how many records are old although nothing deletes them: those of all topics if r has
+// no age for them, and otherwise those of the topics that no processor delivers.
+func (c *cleaner) remind(ctx context.Context, r Retention) {
 	c.reminded = time.Now()
+	if r.Sent > 0 && r.Topics == nil {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	n, _ := c.in.purge(c.db.WithContext(ctx), PurgeOptions{
-		OlderThan: remindAfter, DryRun: true,
-		Filter: Filter{
-			Limit: remindUpTo, Statuses: []Status{StatusSent, StatusCancelled, StatusExpired},
-		},
-	})
+	db := c.db.WithContext(ctx)
+	old := store.Filter{
+		AnyTenant: true, Statuses: []Status{StatusSent, StatusCancelled, StatusExpired},
+	}
+	advice := "to delete them, set ProcessorConfig.Retention"
+	if r.Sent > 0 {
+		advice = "no processor delivers their topics; to delete them, use RunRetention or Purge"
+		old.ExceptTopics = slices.Clone(r.Topics)
+		workers, _ := c.in.store.Workers(db) // without the privilege, all other topics count
+		for _, w := range workers {
+			if w.Alive {
+				old.ExceptTopics = append(old.ExceptTopics, w.Topics...)
+			}
+		}
+	}
+	cutoff, err := c.in.store.Clock(db, -remindAfter)
+	if err != nil {
+		return
+	}
+	n, _ := c.in.store.Purge(
+		db, old, cutoff, store.DefaultChunk, store.Bulk{Limit: remindUpTo, DryRun: true},
+	)
 	if n > 0 {
-		c.log.Warn("outbox: records ended over 30 days ago and are kept; "+
-			"to delete them, set ProcessorConfig.Retention",
+		c.log.Warn("outbox: records ended over 30 days ago and are kept; "+advice,
 			"table", c.in.plugin.Table, "records", n, "or_more", n == remindUpTo)
 	}
 }

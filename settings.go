@@ -114,14 +114,16 @@ func (r *settingsSource) refresher() func(context.Context, *worker.Settings) *wo
 	return r.refresh
 }
 
-// retention returns a retention with the last settings applied.
-func (r *settingsSource) retention(of Retention) Retention {
-	if r != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		set(&of.Sent, r.applied.Retention)
+// retention returns a retention with the last settings applied. known is false until the source
+// has returned valid settings: the operator's age may be longer than the one in the code.
+func (r *settingsSource) retention(of Retention) (_ Retention, known bool) {
+	if r == nil {
+		return of, true
 	}
-	return of
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	set(&of.Sent, r.applied.Retention)
+	return of, r.answered
 }
 
 // settingsSource applies the settings of an operator. Only one claimer at a time can call it.
@@ -130,11 +132,12 @@ type settingsSource struct {
 	log         *slog.Logger
 	maxAttempts int // of the Plugin
 
-	mu      sync.Mutex
-	applied Settings              // zero: none
-	answer  <-chan settingsAnswer // result of the running call; nil: none
-	refused string                // why the last settings were not applied; empty: they were
-	warned  time.Time             // when this was last logged
+	mu       sync.Mutex
+	applied  Settings              // zero: none
+	answered bool                  // the function has returned valid settings
+	answer   <-chan settingsAnswer // result of the running call; nil: none
+	refused  string                // why the last settings were not applied; empty: they were
+	warned   time.Time             // when this was last logged
 }
 
 // settingsAnswer is the result of a call of the Settings function.
@@ -153,6 +156,7 @@ func (r *settingsSource) refresh(ctx context.Context, last *worker.Settings) *wo
 		return last // no further claim follows
 	}
 	if err == nil && settings == r.applied {
+		r.answered = true
 		r.refused = ""
 		return last
 	}
@@ -165,6 +169,7 @@ func (r *settingsSource) refresh(ctx context.Context, last *worker.Settings) *wo
 		return last
 	}
 	r.applied = settings
+	r.answered = true
 	r.refused = ""
 	r.log.Info("outbox: settings applied", "batch_size", next.BatchSize, "lease", next.Lease,
 		"timeout", next.Timeout,

@@ -86,6 +86,15 @@ type TopicStats struct {
 	// RatePerSecond is the [TopicConfig].Rate of the topic, or of each of its tenants. Processors
 	// store it when they deliver; after a day without a message, it may be forgotten. Zero: none.
 	RatePerSecond float64 `json:"rate_per_second"`
+
+	// Unserved reports that messages have waited for over a minute, no lease is valid, and no
+	// processor of the topic is alive; see [Workers]. Alert on this value. It stays false if that
+	// cannot be known: if the last attempt came from a processor without a heartbeat, or if the
+	// role may not read the table of workers.
+	Unserved bool `json:"unserved"`
+	// LastServedAt is the last heartbeat or attempt of an Unserved topic. Nil: none is known, or
+	// the topic is not Unserved.
+	LastServedAt *time.Time `json:"last_served_at"`
 }
 
 // MarshalJSON encodes durations in seconds.
@@ -112,8 +121,8 @@ func (t *TopicStats) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// Stats returns statistics for each topic, ordered by name. If no processor serves a topic, its
-// OldestDue grows.
+// Stats returns statistics for each topic, ordered by name. If no processor serves a topic, it is
+// Unserved, and its OldestDue grows.
 //
 // For each topic, Stats reads at most 200,000 records that have not ended. It also reads at most
 // 100,000 records that were enqueued in the last hour, for all topics together. Rejected and Failed

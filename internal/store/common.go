@@ -104,10 +104,6 @@ WITH mark AS (
 )
 SELECT {dead_at}, id FROM mark`,
 
-	recentlyClaimedSQL: `
-WITH newest AS (SELECT topic, attempts FROM {table} ORDER BY id DESC LIMIT 1000)
-SELECT DISTINCT topic FROM newest WHERE attempts > 0 ORDER BY topic`,
-
 	// These return the key or tenant at which a walk continues that has found nothing up to its
 	// limit, or an empty text. They pass over those without due records, of which there can be any
 	// number, and read at most 100,000 records. A walk continues after a key, but at a tenant.

@@ -15,14 +15,20 @@ const copyChunk = 100
 
 // SendAgain enqueues a copy of each selected sent record that has none, oldest first. It leaves out
 // messages that have expired or have no content any more. rate is the number of copies that become
-// due per second. With a rate of zero, all are due at once. newID returns a new message id.
+// due per second. With a rate of zero, all are due at once. renew gives a copy its message id.
+//
+// Copies match the filter of their originals, so they are only copied if it names them by id.
 func (s *Store) SendAgain(
-	db *gorm.DB, f Filter, rate float64, b Bulk, newID func() (string, error),
+	db *gorm.DB, f Filter, rate float64, b Bulk, renew func(r *Row) error,
 ) (int64, error) {
 	f.Statuses = []policy.Status{policy.StatusSent}
 	uncopied := condition{
 		"status = 'sent' AND copy_id IS NULL AND redacted_at IS NULL AND " +
 			"(expires_at IS NULL OR expires_at > " + s.engine.now() + ")", nil,
+	}
+	if f.IDs == nil && f.MessageID == "" {
+		// The heir of a key has a key, and a revised record replaces itself.
+		uncopied.sql += " AND (idempotency_key IS NOT NULL OR coalesce(replaces, 0) IN (0, id))"
 	}
 	left, err := s.idsOf(db, f, uncopied, b.Limit)
 	if err != nil || b.DryRun || len(left) == 0 {
@@ -32,8 +38,7 @@ func (s *Store) SendAgain(
 		err = db.Transaction(func(tx *gorm.DB) (err error) {
 			copied, err = s.copy(tx, []condition{s.withIDs(part), uncopied}, func(r *Row) error {
 				r.Delay = delay(done+int64(r.N), rate)
-				r.MessageID, err = newID()
-				return err
+				return renew(r)
 			})
 			return err
 		})

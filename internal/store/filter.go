@@ -23,6 +23,10 @@ type Filter struct {
 	IdempotencyKey string          // exactly
 	OrderingKey    string          // exactly
 	Recipient      string          // exactly
+	Mailbox        string          // also any recipient with this e-mail address, in any case
+	Report         string          // status of the delivery report
+	ExceptTopics   []string        // none of these
+	Unredacted     bool            // has its content
 	Named          string          // the ordering key, or what the next two fields allow
 	NamedMessage   string          // Named as a message id; empty: it is none
 	NamedRecipient bool            // Named can be the recipient
@@ -107,7 +111,14 @@ func (s *Store) conditions(f Filter) (terms []condition) {
 	add(f.MessageID != "", "message_id IN (?, ?)", spellings(f.MessageID)...)
 	equal("idempotency_key", f.IdempotencyKey)
 	equal("ordering_key", f.OrderingKey)
-	equal("recipient", f.Recipient)
+	add(len(f.ExceptTopics) > 0, "topic NOT IN ?", f.ExceptTopics)
+	add(f.Recipient != "" && f.Mailbox == "", "recipient = ?", f.Recipient)
+	add(f.Mailbox != "",
+		"(recipient = ? OR lower(recipient) = lower(?) "+
+			"OR lower(recipient) LIKE lower(?) ESCAPE '!')",
+		f.Recipient, f.Mailbox, "%<"+escapeLike.Replace(f.Mailbox)+">")
+	equal("report_status", f.Report)
+	add(f.Unredacted, "redacted_at IS NULL")
 	if f.Named != "" {
 		terms = append(terms, f.named())
 	}
@@ -130,6 +141,9 @@ func (s *Store) conditions(f Filter) (terms []condition) {
 	}
 	return terms
 }
+
+// escapeLike escapes the wildcards of a pattern.
+var escapeLike = strings.NewReplacer("!", "!!", "%", "!%", "_", "!_")
 
 // named selects the records that a person may mean by a text.
 func (f Filter) named() condition {

@@ -27,8 +27,8 @@ func (s *Store) Clock(db *gorm.DB, d time.Duration) (time.Time, error) {
 func (s *Store) Time(t time.Time) any { return s.engine.param(t.UTC()) }
 
 // Purge deletes the selected records that ended before the cutoff. It keeps records that block
-// their ordering key. chunk is the number of records that one statement looks at. Only a dry run
-// has a limit. It reads larger parts, because it keeps nobody waiting.
+// their ordering key. chunk is the number of records that one statement looks at. A dry run
+// reads larger parts, because it keeps nobody waiting.
 func (s *Store) Purge(
 	db *gorm.DB, f Filter, cutoff time.Time, chunk int, b Bulk,
 ) (total int64, err error) {
@@ -45,7 +45,7 @@ func (s *Store) Purge(
 		if err != nil || part == nil {
 			return nil, err
 		}
-		n, err := s.purgeChunk(db, append(part, terms...), before, b.DryRun)
+		n, err := s.purgeChunk(db, append(part, terms...), before, b.DryRun, b.Limit-int(total))
 		return func() bool {
 			total += n
 			if b.Limit > 0 {
@@ -61,9 +61,10 @@ func (s *Store) Purge(
 
 // purgeChunk deletes or counts the selected records that ended before the cutoff. It skips locked
 // records that ended unsent, and leaves them for another purge. A transaction that takes over keys
-// locks such records in another order, and would deadlock with this one.
+// locks such records in another order, and would deadlock with this one. A limit above zero is the
+// maximum number to delete.
 func (s *Store) purgeChunk(
-	db *gorm.DB, terms []condition, cutoff any, dryRun bool,
+	db *gorm.DB, terms []condition, cutoff any, dryRun bool, limit int,
 ) (n int64, err error) {
 	ended := func() *gorm.DB {
 		return s.where(db, terms).
@@ -72,6 +73,14 @@ func (s *Store) purgeChunk(
 	if dryRun {
 		err = ended().Count(&n).Error
 		return n, err
+	}
+	if limit > 0 {
+		var ids []int64
+		err := ended().Order("id").Limit(limit).Pluck("id", &ids).Error
+		if err != nil || len(ids) == 0 {
+			return 0, err
+		}
+		terms = append(terms, s.withIDs(ids))
 	}
 	free, err := s.engine.unlocked(s, ended().Where("dead_at IS NOT NULL"))
 	if err != nil {

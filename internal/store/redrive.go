@@ -20,6 +20,7 @@ func (s *Store) Redrive(db *gorm.DB, f Filter, rate float64, b Bulk) (total int6
 		return 0, err
 	}
 	dead := f
+	dead.Unredacted = true
 	dead.Statuses = slices.DeleteFunc(slices.Clone(f.Statuses), func(status policy.Status) bool {
 		return status == policy.StatusPending
 	})

@@ -14,8 +14,11 @@ type Revision struct {
 	Tenant    string          // for a sharded server; empty: unknown
 }
 
-// revisable matches records that can still be sent and that no worker holds.
-const revisable = "status IN ('pending', 'rejected', 'failed')"
+// sendable matches the statuses of records that can still be sent and that no worker holds.
+const sendable = "status IN ('pending', 'rejected', 'failed')"
+
+// revisable matches those of them that have their content.
+const revisable = sendable + " AND redacted_at IS NULL"
 
 // Revise changes a record that is pending, rejected or failed, and reports whether there was one.
 // The record stays locked until tx ends, so that no claim takes it. A record that is being claimed

@@ -42,6 +42,9 @@ type TopicStats struct {
 	HeldTenants int64             // tenants that are held individually
 
 	RatePerSecond float64 // messages that may start per second; zero: no limit
+
+	Unserved     bool       // messages wait, and no processor serves the topic
+	LastServedAt *time.Time // only if Unserved; nil: unknown
 }
 
 // CountLimit is the default maximum number of records that a count looks at. 100,000 records take a
@@ -72,7 +75,7 @@ func (s *Store) Stats(db *gorm.DB, limit int, recent bool) ([]TopicStats, error)
 	if recent {
 		steps = append(steps, s.countRecent)
 	}
-	for _, count := range append(steps, s.countLanes, s.countRates) {
+	for _, count := range append(steps, s.countLanes, s.countRates, s.markUnserved) {
 		if err := count(Session(db.Statement.Context, db), found); err != nil {
 			return nil, err
 		}
@@ -238,7 +241,25 @@ func (s *Store) countRates(db *gorm.DB, found counts) error {
 	}, s.sql[ratesSQL])
 }
 
-// RecentlyClaimedTopics returns the topics that have claimed records among the newest records.
-func (s *Store) RecentlyClaimedTopics(db *gorm.DB) ([]string, error) {
-	return collectTexts(Session(db.Statement.Context, db), s.sql[recentlyClaimedSQL])
+// markUnserved marks the topics whose messages wait for a processor that does not exist.
+func (s *Store) markUnserved(db *gorm.DB, found counts) error {
+	var waiting []string
+	for topic, t := range found.topics {
+		// Retries become due, too, so OldestDue covers them.
+		if !t.Held && t.Processing == 0 && (t.OldestDue >= UnservedAfter || t.LeaseExpired > 0) {
+			waiting = append(waiting, topic)
+		}
+	}
+	if len(waiting) == 0 {
+		return nil
+	}
+	services, err := s.Services(db, waiting)
+	for topic, service := range services {
+		t := found.topics[topic]
+		t.Unserved = service.Unserved
+		if service.Unserved && !service.LastServed.IsZero() {
+			t.LastServedAt = &service.LastServed
+		}
+	}
+	return err
 }

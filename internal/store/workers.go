@@ -135,7 +135,9 @@ func (s *Store) Workers(db *gorm.DB) (found []Worker, err error) {
 		if err != nil {
 			return err
 		}
-		w.Started, w.Seen, w.AliveUntil = started.UTC(), seen.UTC(), until.UTC()
+		w.Started = started.UTC()
+		w.Seen = seen.UTC()
+		w.AliveUntil = until.UTC()
 		err = json.Unmarshal(bytesOf(topics), &w.Topics)
 		found = append(found, w)
 		return err
@@ -184,6 +186,10 @@ type Service struct {
 	LastServed time.Time // latest heartbeat or attempt; zero: none is known, or Alive is set
 }
 
+// UnservedAfter is how long a message must be due before its topic can count as unserved. By then a
+// processor without a heartbeat would have claimed it.
+const UnservedAfter = time.Minute
+
 // attemptsAmong is the number of newest records in which Services looks for attempts.
 const attemptsAmong = 10_000
 
@@ -194,7 +200,11 @@ const attemptsAmong = 10_000
 // such a topic. The same is true of all topics if this role may not read the table.
 func (s *Store) Services(db *gorm.DB, topics []string) (map[string]Service, error) {
 	services := map[string]Service{}
-	workers, err := s.Workers(db)
+	var workers []Worker
+	err := optional(db, func(db *gorm.DB) (err error) {
+		workers, err = s.Workers(db)
+		return err
+	})
 	known := err == nil
 	var attempts map[string]time.Time
 	for _, topic := range topics {
@@ -238,14 +248,26 @@ func (s *Store) lastAttempts(db *gorm.DB) (map[string]time.Time, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = collect(db, func(rows *sql.Rows) error {
-		var topic string
-		var minute int64
-		err := rows.Scan(&topic, &minute)
-		last[topic] = latest(last[topic], time.Unix(60*minute, 0).UTC())
-		return err
-	}, s.sql[lastMinutesSQL])
+	_ = optional(db, func(db *gorm.DB) error {
+		return collect(db, func(rows *sql.Rows) error {
+			var topic string
+			var minute int64
+			err := rows.Scan(&topic, &minute)
+			last[topic] = latest(last[topic], time.Unix(60*minute, 0).UTC())
+			return err
+		}, s.sql[lastMinutesSQL])
+	})
 	return last, nil
+}
+
+// optional runs a read that may fail. In a transaction it uses a savepoint, because PostgreSQL
+// would otherwise abort the caller's transaction.
+func optional(db *gorm.DB, read func(db *gorm.DB) error) error {
+	db = Session(db.Statement.Context, db)
+	if InTransaction(db.Statement.ConnPool) {
+		return db.Transaction(read)
+	}
+	return read(db)
 }
 
 func latest(a, b time.Time) time.Time {

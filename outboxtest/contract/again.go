@@ -15,6 +15,14 @@ var actionChecks = []check{
 	{"redrive retries what waits", checkRedriveWaiting},
 	{"send again copies what was sent", checkSendAgain},
 	{"redact keeps the record", checkRedact},
+	{"redact finds every form of an address", checkRedactMailbox},
+	{"redact follows copies and keeps keys", checkRedactCopiesAndKeys},
+	{"redact waits for a locked record", checkRedactLocked},
+	{"send again copies no copies", checkSendAgainTwice},
+	{"a bounced message is sent to another address", checkSendAgainBounced},
+	{"purge obeys its limit", checkPurgeLimit},
+	{"workers are listed", checkWorkerList},
+	{"a worker without a heartbeat is not called dead", checkUnlistedWorker},
 	{"operations are recorded", checkOperations},
 	{"operations can be lost", checkLostOperation},
 	{"a tenant is slowed down", checkSetRate},
@@ -125,4 +133,47 @@ func checkSendAgain(t *testing.T, db *gorm.DB) {
 	o.Filter = outbox.Filter{Topic: topic, Statuses: []outbox.Status{outbox.StatusFailed}}
 	_, err = outbox.SendAgain(db, o)
 	require.ErrorIs(t, err, outbox.ErrInvalid)
+}
+
+func checkSendAgainTwice(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	enqueue(t, db, mails(3)...)
+	cfg := configure(outboxtest.NewRecorder())
+	once(t, db, cfg)
+	o := outbox.RedriveOptions{Filter: outbox.Filter{Topic: topic, Limit: 2}}
+	for _, want := range []int{2, 1, 0} {
+		require.EqualValues(t, want, must(outbox.SendAgain(db, o))(t))
+		require.Equal(t, want, once(t, db, cfg).Sent)
+	}
+	o.Filter.IDs = []int64{*records(t, db)[0].CopyID}
+	require.EqualValues(t, 1, must(outbox.SendAgain(db, o))(t), "a copy that is named")
+}
+
+func checkSendAgainBounced(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	all := ids(enqueue(t, db, mails(2)...))
+	rec := outboxtest.NewRecorder()
+	once(t, db, configure(rec))
+	change(t, db, values{"report_status": "bounced"}, all[1])
+	require.EqualValues(t, 1, must(outbox.Stats(db))(t)[0].RecentBounced)
+	o := outbox.RedriveOptions{Filter: outbox.Filter{Report: outbox.ReportBounced}, NewRecipient: "b@example.test"}
+	_, err := outbox.SendAgain(db, o)
+	require.ErrorIs(t, err, outbox.ErrInvalid, "the messages of many people")
+
+	cfg := configure(rec)
+	cfg.PollInterval = time.Hour
+	startRun(t, db, cfg)
+	o.Filter.IDs = all
+	require.EqualValues(t, 1, must(outbox.SendAgain(db, o))(t))
+	eventually(t, func() bool { return len(rec.Deliveries()) == 3 }, "the copy is sent without a poll")
+	require.Equal(t, "b@example.test", rec.Deliveries()[2].Recipient)
+}
+
+func checkPurgeLimit(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	all := ids(enqueue(t, db, mails(7)...))
+	change(t, db, ended(outbox.StatusSent, longAgo))
+	o := outbox.PurgeOptions{OlderThan: month, ChunkSize: 2, Filter: outbox.Filter{Limit: 3}}
+	require.EqualValues(t, 3, must(outbox.Purge(db, o))(t))
+	require.Equal(t, all[3:], left(t, db))
 }

@@ -272,13 +272,12 @@ func explain(t *testing.T, db *gorm.DB, id int64) string {
 
 func checkExplainUnserved(t *testing.T, db *gorm.DB) {
 	install(t, db)
-	const unserved = `; if this persists, no running processor has a transport for topic "sms"`
 	sms := enqueue(t, db, outbox.Message{Topic: "sms"})[0].ID
-	require.Contains(t, explain(t, db, sms), unserved+".")
+	require.Contains(t, explain(t, db, sms), "if this persists, no running processor has a transport")
 	reject(t, db, policy.Failure{Category: policy.CategoryRejected}, "another topic")
-	require.Contains(t, explain(t, db, sms), unserved+" (recently claimed: email).")
 	other := enqueue(t, db, mail("served"))[0].ID
 	require.Contains(t, explain(t, db, other), "waits for a processor to claim it.")
-	change(t, db, values{"due_at": longAgo}, other)
+	change(t, db, values{"due_at": longAgo}, other, sms)
 	require.Contains(t, explain(t, db, other), "they may be behind")
+	require.Contains(t, explain(t, db, sms), "no processor has served this topic;")
 }

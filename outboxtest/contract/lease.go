@@ -244,7 +244,8 @@ func checkUnanswered(t *testing.T, db *gorm.DB, p outbox.Plugin) {
 	lost := false
 	db.ConnPool = &faultypool.Pool{DB: pool, Around: func(statement string, args []any, run func() error) error {
 		err := run()
-		if claims := statement == "COMMIT" || slices.Contains(args, any(owner)); claims && !lost && err == nil {
+		leases := slices.Contains(args, any(owner)) && !strings.Contains(statement, "_workers")
+		if claims := statement == "COMMIT" || leases; claims && !lost && err == nil {
 			lost = true
 			return errTest
 		}

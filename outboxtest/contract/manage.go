@@ -135,7 +135,7 @@ func checkPurgeRefusals(t *testing.T, db *gorm.DB) {
 		"unknown status":    {OlderThan: time.Hour, Filter: outbox.Filter{Statuses: []outbox.Status{"done"}}},
 		"chunk of nothing":  {OlderThan: time.Hour, ChunkSize: -1},
 		"everything a time": {OlderThan: time.Hour, ChunkSize: 10001},
-		"a limit":           {OlderThan: time.Hour, Filter: outbox.Filter{Limit: 1}},
+		"a negative limit":  {OlderThan: time.Hour, Filter: outbox.Filter{Limit: -1}},
 	} {
 		n, err := outbox.Purge(db, o)
 		require.ErrorIs(t, err, outbox.ErrInvalid, name)

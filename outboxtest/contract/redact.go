@@ -55,3 +55,52 @@ func checkRedact(t *testing.T, db *gorm.DB) {
 	_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{All: true}})
 	require.ErrorIs(t, err, outbox.ErrInvalid)
 }
+
+func checkRedactMailbox(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	others := []string{"axb@example.com", "Hana <ha_b@example.com>", "Al <axb@example.com>"}
+	for _, to := range append([]string{"a_b@example.com", "A_B@Example.com", "Ana <a_B@example.com>"}, others...) {
+		enqueue(t, db, outbox.Message{Topic: topic, Recipient: to})
+	}
+	change(t, db, values{"status": "processing"}, records(t, db)[1].ID)
+	f := outbox.Filter{Recipient: "a_b@example.com"}
+	require.EqualValues(t, 2, must(outbox.Redact(db, outbox.CancelOptions{Filter: f}))(t))
+	require.Equal(t, outbox.Remainder{Sending: 1}, must(outbox.Remaining(db, f))(t))
+	for i, r := range records(t, db)[3:] {
+		require.Equal(t, others[i], r.Recipient)
+	}
+}
+
+func checkRedactCopiesAndKeys(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	sent := enqueue(t, db, keyed("sent", "one"))[0].ID
+	once(t, db, configure(outboxtest.NewRecorder()))
+	change(t, db, values{"external_id": "wamid.HBgL"}, sent)
+	byKey := outbox.Filter{IdempotencyKey: "sent"}
+	require.EqualValues(t, 1, must(outbox.SendAgain(db, outbox.RedriveOptions{Filter: byKey}))(t))
+	require.EqualValues(t, 2, must(outbox.Redact(db, outbox.CancelOptions{Filter: byKey}))(t))
+	require.Nil(t, record(t, db, sent).ExternalID)
+
+	failed := enqueue(t, db, keyed("failed", "two"))[0].ID
+	change(t, db, ended(outbox.StatusFailed, longAgo), failed)
+	byID := outbox.Filter{IDs: []int64{failed}}
+	require.EqualValues(t, 1, must(outbox.Redact(db, outbox.CancelOptions{Filter: byID}))(t))
+	require.False(t, enqueue(t, db, keyed("failed", "two"))[0].New)
+	require.Zero(t, must(outbox.Redrive(db, outbox.RedriveOptions{Filter: byID}))(t))
+	require.Zero(t, must(outbox.Stats(db))(t)[0].Rejected, "nobody has to look at it")
+	require.Zero(t, once(t, db, configure(outboxtest.NewRecorder())).Claimed)
+}
+
+func checkRedactLocked(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	all := ids(enqueue(t, db, mails(2)...))
+	tx := db.Begin()
+	defer tx.Rollback()
+	change(t, tx, values{"report_status": "delivered"}, all[0])
+	release := func(int64) { tx.Rollback() } // after the first pass has met the lock
+	if db.Name() == "sqlite" {               // has one writer, so there is no pass meanwhile
+		release(0)
+	}
+	o := outbox.CancelOptions{Filter: outbox.Filter{Topic: topic}, Progress: release}
+	require.EqualValues(t, 2, must(outbox.Redact(db, o))(t))
+}

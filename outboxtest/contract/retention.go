@@ -2,6 +2,7 @@ package contract
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,16 +20,19 @@ var retentionChecks = []check{
 	{"goes on for ever", checkRetentionGoesOn},
 	{"is shared, and works without a processor", checkRunRetention},
 	{"hands the records over in the same transaction", checkRetentionSink},
+	{"leaves the topics of other processors", checkRetentionOfTopics},
+	{"waits for the operator's settings", checkRetentionAwaitsSettings},
+	{"passes over a record that cannot be deleted", checkRetentionPassesOver},
 	{"refuses ages that make no sense", checkRetentionRefusals},
 }
 
 const month = 30 * 24 * time.Hour
 
-// elsewhere configures a processor that delivers none of the records of a test.
-func elsewhere(r outbox.Retention) outbox.ProcessorConfig {
-	return outbox.ProcessorConfig{
-		Transports: map[string]outbox.Transport{"elsewhere": outboxtest.NewRecorder()}, Retention: r,
-	}
+// retaining configures a processor of the usual topic with a retention.
+func retaining(r outbox.Retention) outbox.ProcessorConfig {
+	cfg := configure(outboxtest.NewRecorder())
+	cfg.Retention = r
+	return cfg
 }
 
 func checkRetention(t *testing.T, db *gorm.DB) {
@@ -43,14 +47,15 @@ func checkRetention(t *testing.T, db *gorm.DB) {
 	recent := enqueue(t, db, mail("recent"))[0].ID
 	change(t, db, values{"status": "sent", "sent_at": gorm.Expr("created_at")}, recent)
 
-	end, wait := startRun(t, db, elsewhere(outbox.Retention{Sent: month}))
+	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: topic}, outbox.PauseOptions{}))
+	end, wait := startRun(t, db, retaining(outbox.Retention{Sent: month}))
 	live := []int64{all[outbox.StatusPending], all[outbox.StatusProcessing], blocks, recent}
 	dead := []int64{all[outbox.StatusRejected], all[outbox.StatusFailed]}
 	eventually(t, func() bool { return len(left(t, db)) == len(live)+len(dead) }, "the old records go")
 	require.ElementsMatch(t, append(live, dead...), left(t, db))
 	end()
 	wait()
-	startRun(t, db, elsewhere(outbox.Retention{Dead: month}))
+	startRun(t, db, retaining(outbox.Retention{Dead: month}))
 	eventually(t, func() bool { return len(left(t, db)) == len(live) }, "the dead ones go, too")
 	require.ElementsMatch(t, live, left(t, db))
 }
@@ -58,7 +63,7 @@ func checkRetention(t *testing.T, db *gorm.DB) {
 func checkNoRetention(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	all := endings(t, db, longAgo)
-	cfg := elsewhere(outbox.Retention{Sent: month, Dead: month})
+	cfg := retaining(outbox.Retention{Sent: month, Dead: month})
 	newProcessor(t, db, cfg).ProcessOnce(context.Background())
 	newProcessor(t, db, cfg).ProcessAll(context.Background())
 	require.Len(t, left(t, db), len(all))
@@ -171,12 +176,76 @@ func checkRetentionSink(t *testing.T, db *gorm.DB) {
 
 func checkRetentionRefusals(t *testing.T, db *gorm.DB) {
 	install(t, db)
-	_, err := outbox.NewProcessor(db, elsewhere(outbox.Retention{Dead: -month}))
+	_, err := outbox.NewProcessor(db, retaining(outbox.Retention{Dead: -month}))
 	require.ErrorIs(t, err, outbox.ErrInvalid)
-	for _, r := range []outbox.Retention{{}, {Sent: -1}, {Sent: month, Consumed: -1}} {
+	for _, r := range []outbox.Retention{{}, {Sent: -1}, {Sent: month, Consumed: -1},
+		{Sent: month, Topics: []string{}}} {
 		require.ErrorIs(t, outbox.RunRetention(context.Background(), db, r, nil), outbox.ErrInvalid)
 	}
 	require.ErrorIs(t, db.Transaction(func(tx *gorm.DB) error {
 		return outbox.RunRetention(context.Background(), tx, outbox.Retention{Sent: month}, nil)
 	}), outbox.ErrInvalid, "in a transaction")
+}
+
+func checkRetentionOfTopics(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	all := ids(enqueue(t, db, outbox.Message{Topic: "invoices"}, outbox.Message{Topic: "sms"}, mail("old")))
+	change(t, db, ended(outbox.StatusSent, longAgo))
+	end, wait := startRun(t, db, retaining(outbox.Retention{Sent: month}))
+	eventually(t, func() bool { return len(left(t, db)) < 3 }, "the record of its own topic goes")
+	end()
+	wait()
+	require.Equal(t, all[:2], left(t, db))
+
+	var archived []int64
+	complete, err := outbox.ApplyRetention(t.Context(), db, outbox.Retention{
+		Sent: month, Topics: []string{"sms"},
+		Sink: func(_ *gorm.DB, records []outbox.Record) error {
+			archived = append(archived, records[0].ID)
+			return nil
+		},
+	})
+	require.NoError(t, err)
+	require.True(t, complete)
+	require.Equal(t, all[1:2], archived)
+	require.Equal(t, all[:1], left(t, db))
+}
+
+// checkRetentionAwaitsSettings has a source that fails at first, and then returns a longer age.
+func checkRetentionAwaitsSettings(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	all := ids(enqueue(t, db, mail("too old for both"), mail("kept by the operator")))
+	change(t, db, ended(outbox.StatusSent, longAgo), all[0])
+	change(t, db, ended(outbox.StatusSent, time.Now().UTC().Add(-3*month)), all[1])
+	cfg := retaining(outbox.Retention{Sent: month})
+	cfg.PollInterval = 5 * time.Millisecond
+	var calls atomic.Int64
+	cfg.Settings = func(context.Context) (outbox.Settings, error) {
+		if calls.Add(1) < 20 {
+			return outbox.Settings{}, errTest
+		}
+		return outbox.Settings{Retention: 12 * month}, nil
+	}
+	startRun(t, db, cfg)
+	eventually(t, func() bool { return len(left(t, db)) < 2 }, "the older record goes")
+	require.Equal(t, all[1:], left(t, db))
+}
+
+func checkRetentionPassesOver(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	all := ids(enqueue(t, db, mails(40)...))
+	change(t, db, ended(outbox.StatusSent, longAgo))
+	name := table.Locate(db, outbox.Plugin{}).Table
+	hold := "CREATE TABLE receipts (id bigint, FOREIGN KEY (id) REFERENCES " + name + " (id))"
+	if db.Name() == "sqlite" { // enforces foreign keys only if each connection asks for it
+		require.NoError(t, db.Exec("CREATE TABLE receipts (id bigint)").Error)
+		hold = "CREATE TRIGGER held BEFORE DELETE ON " + name +
+			" WHEN old.id IN (SELECT id FROM receipts) BEGIN SELECT RAISE(ABORT, 'held'); END"
+	}
+	require.NoError(t, db.Exec(hold).Error)
+	require.NoError(t, db.Exec("INSERT INTO receipts VALUES (?), (?)", all[0], all[17]).Error)
+	complete, err := outbox.ApplyRetention(t.Context(), db, outbox.Retention{Sent: month})
+	require.NoError(t, err)
+	require.True(t, complete)
+	require.Equal(t, []int64{all[0], all[17]}, left(t, db))
 }

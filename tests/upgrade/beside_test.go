@@ -18,7 +18,13 @@ import (
 // have migrated the table, and those of the release before it still deliver.
 func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 	t.Parallel()
-	program := buildEarlier(t, "be76d6c")
+	for _, commit := range []string{"be76d6c", "4f0f208"} {
+		t.Run(commit, func(t *testing.T) { shareATable(t, commit) })
+	}
+}
+
+func shareATable(t *testing.T, commit string) {
+	program := buildEarlier(t, commit)
 	r := rig.New(t)
 	journal := rig.NewJournal(t)
 	earlier := exec.CommandContext(t.Context(), program, r.DSN, journal.Path())
