@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"time"
 
@@ -40,6 +41,9 @@ func (b bulk) run(
 	db *gorm.DB, p outbox.Plugin, dryRun bool, progress func(done int64),
 ) (int64, error) {
 	f := b.filter
+	if f.All && (b.verb == sendAgain || b.verb == redact) {
+		return 0, refusal{http.StatusBadRequest, "No filter is set. Select the messages."}
+	}
 	f.All = false // until selects them
 	switch b.verb {
 	case Redrive, sendAgain:
@@ -77,7 +81,7 @@ func (b bulk) check(db *gorm.DB, p outbox.Plugin) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	_, err := b.run(db.WithContext(ctx), p, true, nil)
-	if errors.Is(err, outbox.ErrInvalid) {
+	if errors.Is(err, outbox.ErrInvalid) || errors.As(err, new(refusal)) {
 		return err
 	}
 	return nil
@@ -90,11 +94,21 @@ func (b bulk) purge(
 		Before: b.earlier(b.filter.EndedTo), Filter: b.filter, DryRun: dryRun, Progress: progress,
 	}
 	o.Filter.EndedTo = time.Time{} // Before lets the purge end at the first younger records
-	o.Filter.Limit = 0             // it ended before the preview, or it stays
 	if dryRun {
 		o.ChunkSize = countLimit // a count blocks nobody
 	}
 	return p.Purge(db, o)
+}
+
+// recorded returns the filter for the log of operations. That of a purge has the cutoff, so that
+// the rest of an interrupted purge is the same selection.
+func (b bulk) recorded() outbox.Filter {
+	f := b.filter
+	if b.verb == Purge && f.IDs == nil {
+		f.All = false
+		f.EndedTo = b.earlier(f.EndedTo)
+	}
+	return f
 }
 
 // earlier returns the time until which the action selects messages.

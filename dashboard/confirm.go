@@ -6,10 +6,12 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 )
 
 // typeAbove is the number of messages above which the user has to type the number.
@@ -31,15 +33,18 @@ type confirmation struct {
 
 	// Causes are the largest groups of the messages that a redrive sends.
 	Causes []outbox.FailureGroup `json:"-"`
+	// InFlight counts the selected messages that keep their content because they are being sent.
+	// Only redact has it.
+	InFlight int64 `json:"in_flight,omitempty"`
+	// Held are the selected lanes that a provider's failures hold. A retry does not end the hold.
+	Held []outbox.LaneState `json:"held,omitempty"`
 }
 
 // confirmPage counts the messages that an action would affect.
 func (h *Handler) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 	return func(r *http.Request) (view, error) {
 		q := r.URL.Query()
-		if q.Has("found") && !q.Has("id") { // the user has ticked none of those that were found
-			q["id"] = q["found"]
-		}
+		selectFound(q)
 		if err := h.authorize(r, on(verb, q)); err != nil {
 			return view{}, err
 		}
@@ -49,6 +54,9 @@ func (h *Handler) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 		}
 		keepYoung(verb, r, q, now)
 		f, err := parseFilter(q)
+		if err == nil {
+			err = h.selectRecipient(r, verb, q, &f)
+		}
 		if err != nil {
 			return view{}, err
 		}
@@ -72,15 +80,82 @@ func (h *Handler) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 		data := confirmation{
 			Action: verb, Count: n, More: more, Until: b.until, Filter: filterQuery(q),
 		}
-		if verb == Redrive && n > 1 {
-			if data.Causes, err = h.causes(r, f); err != nil {
-				return view{}, err
-			}
+		if id := q.Get("recipient_of"); id != "" {
+			data.Filter.Set("recipient_of", id)
+		}
+		if err := h.describe(r, &data, f); err != nil {
+			return view{}, err
 		}
 		return view{
 			Template: "confirm", Title: data.What(), Section: "messages", Data: data,
 		}, nil
 	}
+}
+
+// selectFound turns the result of a search into a selection. Ticked messages come first, then all
+// messages of the recipient that was searched for, and then those that were listed.
+func selectFound(q url.Values) {
+	switch {
+	case q.Has("found") && q.Has("id"):
+		q.Del("recipient_of")
+	case q.Has("found") && !q.Has("recipient_of"):
+		q["id"] = q["found"]
+	}
+}
+
+// selectRecipient limits a deletion of content to the recipient of the record that the parameter
+// recipient_of names. The address itself must not be in a URL, which browsers and proxies keep.
+func (h *Handler) selectRecipient(
+	r *http.Request, verb Verb, q url.Values, f *outbox.Filter,
+) error {
+	if !q.Has("recipient_of") {
+		return nil
+	}
+	id, err := strconv.ParseInt(q.Get("recipient_of"), 10, 64)
+	if err != nil || id < 1 || verb != redact {
+		return refusal{http.StatusBadRequest, "recipient_of is a record id, and only for redact."}
+	}
+	forbidden := refusal{http.StatusForbidden, "You may not select messages by this recipient."}
+	if !h.mayReveal(r, outbox.Record{Topic: f.Topic, TenantID: f.TenantID}) {
+		return forbidden
+	}
+	found, err := h.options.Plugin.List(h.db.WithContext(r.Context()), outbox.ListOptions{
+		Filter: outbox.Filter{IDs: []int64{id}, Topic: f.Topic, TenantID: f.TenantID}, Reveal: true,
+	})
+	switch {
+	case err != nil:
+		return err
+	case len(found) == 0 || found[0].Recipient == "":
+		return refusal{http.StatusNotFound, "This message has no recipient. Search again."}
+	case !h.mayReveal(r, found[0]):
+		return forbidden
+	}
+	f.All = false
+	f.Recipient = found[0].Recipient
+	return nil
+}
+
+// describe adds what the user should know before confirming.
+func (h *Handler) describe(r *http.Request, c *confirmation, f outbox.Filter) error {
+	db := h.db.WithContext(r.Context())
+	switch c.Action {
+	case redact:
+		left, err := h.options.Plugin.Remaining(db, f)
+		c.InFlight = left.Sending
+		return err
+	case Redrive:
+		lanes, err := h.options.Plugin.Lanes(db)
+		c.Held = slices.DeleteFunc(lanes, func(l outbox.LaneState) bool {
+			return l.Reason == policy.HoldPaused || f.IDs != nil && f.Topic == "" ||
+				f.Topic != "" && l.Topic != f.Topic ||
+				f.TenantID != "" && l.TenantID != "" && l.TenantID != f.TenantID
+		})
+		if err == nil && c.Count > 1 {
+			c.Causes, err = h.causes(r, f)
+		}
+		return err
+	}
+	return nil
 }
 
 // maxCauses is the number of causes that a confirmation shows.
@@ -131,7 +206,7 @@ const spreadAbove = 600
 
 // Rates returns the choices for an action that sends messages.
 func (c confirmation) Rates() []rateOption {
-	if c.Action != Redrive && c.Action != sendAgain {
+	if c.Action != Redrive && c.Action != sendAgain || c.Count == 1 {
 		return nil
 	}
 	rates := []rateOption{{Text: "All at once"}}
@@ -198,10 +273,17 @@ func confirmed(verb Verb, form url.Values) (b bulk, count int64, err error) {
 		return b, 0, errIncomplete
 	}
 	count, b.rate, err = confirmedCount(form)
-	if !form.Has("more") {
+	if !confirmedMore(form) {
 		b.filter.Limit = int(count) // never more than the user has seen
 	}
 	return b, count, err
+}
+
+// confirmedMore reports whether the user has confirmed "more than" the count, which lifts the
+// limit. A script may send back the false of the preview.
+func confirmedMore(form url.Values) bool {
+	more, _ := strconv.ParseBool(form.Get("more"))
+	return more
 }
 
 var errIncomplete = refusal{http.StatusBadRequest, "The form is incomplete. Open its page again."}
@@ -211,7 +293,7 @@ func confirmedCount(form url.Values) (count int64, rate float64, err error) {
 	if count, err = strconv.ParseInt(form.Get("count"), 10, 64); err != nil || count < 1 {
 		return 0, 0, errIncomplete
 	}
-	more := form.Has("more")
+	more := confirmedMore(form)
 	if text := form.Get("count"); (count > typeAbove || more) && form.Get("typed") != text {
 		return 0, 0, refusal{
 			http.StatusBadRequest, "Nothing was changed: type " + text + " to confirm the number.",

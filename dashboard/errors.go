@@ -51,6 +51,7 @@ func (s *site) answerTo(r *http.Request, err error) refusal {
 	s.options.Logger.ErrorContext(r.Context(), "outbox: dashboard query failed", "error", err)
 	return refusal{
 		http.StatusInternalServerError,
-		"The database refused the query. The log of the application has the reason.",
+		"The database refused the query or cannot be reached. The log of the application has " +
+			"the reason.",
 	}
 }

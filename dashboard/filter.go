@@ -17,7 +17,7 @@ import (
 // filterNames are the query parameters that select records. All pages and actions use the same.
 var filterNames = []string{
 	"id", "topic", "type", "tenant", "status", "category", "code", "no_code", "key", "ordering_key",
-	"blocking", "from", "to", "ended_from", "ended_to",
+	"blocking", "from", "to", "ended_from", "ended_to", "report",
 }
 
 // timeNames are those of the parameters that are times.
@@ -60,7 +60,7 @@ func parseFilter(q url.Values) (outbox.Filter, error) {
 		Topic: q.Get("topic"), Type: q.Get("type"), TenantID: q.Get("tenant"),
 		IdempotencyKey: q.Get("key"), OrderingKey: q.Get("ordering_key"),
 		Category: q.Get("category"), Code: q.Get("code"), BlocksKey: q.Has("blocking"),
-		NoCode: q.Has("no_code"),
+		NoCode: q.Has("no_code"), Report: outbox.ReportStatus(q.Get("report")),
 	}
 	for _, status := range q["status"] {
 		f.Statuses = append(f.Statuses, outbox.Status(status))
@@ -97,7 +97,7 @@ func queryOf(f outbox.Filter) url.Values {
 	for name, value := range map[string]string{
 		"id": f.MessageID, "topic": f.Topic, "type": f.Type, "tenant": f.TenantID,
 		"category": f.Category, "code": f.Code, "key": f.IdempotencyKey,
-		"ordering_key": f.OrderingKey,
+		"ordering_key": f.OrderingKey, "report": string(f.Report),
 	} {
 		q.Set(name, value)
 	}
@@ -172,6 +172,7 @@ var labels = map[string]string{
 	"category": "Category", "code": "Code", "no_code": "Without code", "key": "Idempotency key",
 	"ordering_key": "Ordering key", "blocking": "Blocks its key", "from": "Enqueued from",
 	"to": "Enqueued before", "ended_from": "Ended from", "ended_to": "Ended before",
+	"report": "Provider’s report",
 }
 
 // maxShown is the number of ids that a page shows. Of more, it shows only how many they are.

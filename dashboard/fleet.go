@@ -75,6 +75,7 @@ func (f *Fleet) routes() map[string]methods {
 		"/failures":   {get: f.page(f.join((*Handler).failuresPage, joinFailures))},
 		"/lanes":      {get: f.general(f.join((*Handler).lanesPage, joinLanes))},
 		"/operations": {get: f.general(f.join((*Handler).operationsPage, sideBySide))},
+		"/workers":    {get: f.general(f.join((*Handler).workersPage, sideBySide))},
 		"/pause": {
 			get: f.render(f.holdPage("pause", "Pause")), post: f.changeLane((*Handler).pause),
 		},

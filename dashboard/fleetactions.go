@@ -43,6 +43,11 @@ var errIDs = refusal{
 	"Two databases can have the same id. Select messages in the list of their database.",
 }
 
+// byID reports whether a query or a form names records by their ids.
+func byID(q url.Values) bool {
+	return filterQuery(q).Has("id") || q.Has("found") || q.Has("recipient_of")
+}
+
 // confirmPage counts the messages that an action would affect in each database.
 func (f *Fleet) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 	return func(r *http.Request) (view, error) {
@@ -50,7 +55,7 @@ func (f *Fleet) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 		if err := f.authorize(r, on(verb, q)); err != nil {
 			return view{}, err
 		}
-		if q.Has("id") {
+		if byID(r.URL.Query()) {
 			return view{}, errIDs
 		}
 		keepYoung(verb, r, q, time.Now())
@@ -66,6 +71,7 @@ func joinConfirmations(page *view, answered parts) {
 	all.Causes = nil // of one database
 	for _, p := range answered[1:] {
 		all.Count += p.Result.(confirmation).Count
+		all.InFlight += p.Result.(confirmation).InFlight
 		all.More = all.More || p.Result.(confirmation).More
 	}
 	page.Title, page.Data = all.What(), all
@@ -98,7 +104,7 @@ func (f *Fleet) divideForm(r *http.Request, verb Verb) (map[*Handler]url.Values,
 	if err := f.readForm(r, verb); err != nil {
 		return nil, err
 	}
-	if filterQuery(r.PostForm).Has("id") {
+	if byID(r.PostForm) {
 		return nil, errIDs
 	}
 	total, rate, err := confirmedCount(r.PostForm)
@@ -133,7 +139,7 @@ func formOf(all url.Values, database string, rate float64) url.Values {
 	form := maps.Clone(all)
 	form["count"], form["until"] = all["count:"+database], all["until:"+database]
 	form["typed"] = form["count"] // the user has typed the sum
-	if !all.Has("more:" + database) {
+	if !confirmedMore(url.Values{"more": all["more:"+database]}) {
 		form.Del("more")
 	}
 	if rate > 0 {

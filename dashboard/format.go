@@ -33,6 +33,7 @@ var functions = template.FuncMap{
 	"status":    statusText,
 	"tone":      statusTone,
 	"reason":    reasonText,
+	"bounced":   bounced,
 	"lower":     strings.ToLower,
 	"record":    recordPath,
 }
@@ -192,6 +193,11 @@ func ended(r outbox.Record) time.Time {
 		return *r.DeadAt
 	}
 	return r.DueAt
+}
+
+// bounced reports whether the provider has reported that a message bounced.
+func bounced(r outbox.Record) bool {
+	return r.ReportStatus != nil && *r.ReportStatus == outbox.ReportBounced
 }
 
 // lastError returns the cause of the last failed attempt of a record that has not been sent.

@@ -44,7 +44,7 @@ func TestC210_HostileDataAddsNothingToAPage(t *testing.T) {
 			id := seed(t, db, mark)
 			q := url.Values{}
 			for _, name := range filterNames {
-				if name != "id" && name != "status" && !strings.Contains(name, "from") &&
+				if name != "id" && name != "status" && name != "report" && !strings.Contains(name, "from") &&
 					!strings.Contains(name, "to") || name == "topic" {
 					q.Set(name, mark)
 				}
@@ -57,9 +57,9 @@ func TestC210_HostileDataAddsNothingToAPage(t *testing.T) {
 				requireOnlyTemplates(t, path, get(t, h, path))
 			}
 			for _, path := range []string{
-				"/", "/messages", "/failures", "/lanes", "/messages/" + itoa(id), "/operations",
+				"/", "/messages", "/failures", "/lanes", "/messages/" + itoa(id), "/operations", "/workers",
 			} {
-				text := strings.Join(strings.Fields(mark), " ")
+				text := strings.Join(strings.Fields(strings.ReplaceAll(mark, "\u202e", `\u202e`)), " ")
 				require.Contains(t, pageText(get(t, h, path)), text, path)
 			}
 			w := request(h, http.MethodPost, "/messages/"+itoa(id)+"/reveal", nil)

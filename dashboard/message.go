@@ -50,6 +50,7 @@ func (h *Handler) message(r *http.Request, reveal bool) (view, error) {
 		return view{}, notFound
 	}
 	allowed := h.mayReveal(r, record)
+	record = record.Masked()
 	if reveal {
 		if !allowed {
 			return view{}, refusal{
@@ -124,13 +125,25 @@ func (m message) Cancellable() bool {
 	return m.Status == outbox.StatusPending || m.BlocksKey != nil && *m.BlocksKey
 }
 
-// PrettyPayload returns the payload with line breaks.
+const (
+	// maxIndented is the size of the largest payload that gets line breaks. Indentation can make a
+	// deeply nested one several hundred times as large.
+	maxIndented = 16 << 10
+	// maxPayloadShown is the number of bytes at which a page cuts a payload.
+	maxPayloadShown = 512 << 10
+)
+
+// PrettyPayload returns the payload, with line breaks if it is small, and cut if it is huge.
 func (m message) PrettyPayload() string {
 	var text bytes.Buffer
-	if err := json.Indent(&text, m.Payload, "", "  "); err != nil {
-		return string(m.Payload)
+	if len(m.Payload) <= maxIndented && json.Indent(&text, m.Payload, "", "  ") == nil &&
+		text.Len() <= maxPayloadShown {
+		return text.String()
 	}
-	return text.String()
+	if len(m.Payload) > maxPayloadShown {
+		return strings.ToValidUTF8(string(m.Payload[:maxPayloadShown]), "") + "\n… (cut)"
+	}
+	return string(m.Payload)
 }
 
 // event is an entry of the timeline.

@@ -92,7 +92,10 @@ func (h *Handler) list(
 
 // newMessages returns a page with the result of a search.
 func newMessages(found outbox.SearchResult) messages {
-	page := messages{Records: append([]outbox.Record{}, found.Records...)}
+	page := messages{Records: []outbox.Record{}}
+	for _, r := range found.Records {
+		page.Records = append(page.Records, r.Masked())
+	}
 	if found.Next.ID != 0 {
 		page.Next = cursor(found.Next)
 	}

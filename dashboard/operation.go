@@ -30,8 +30,14 @@ func newOperation(o outbox.Operation) operation {
 		Number: o.ID, Action: Verb(o.Action), State: o.State, Done: o.Done, Count: o.Count,
 		Rate: o.Rate, Filter: queryOf(o.Filter), Actor: o.Actor, Note: o.Note, Began: o.Began,
 		Ended: o.Ended, whole: o.Filter.Recipient == "" && o.Filter.IDFrom == 0 &&
-			len(o.Filter.IDs) < maxValues,
+			len(o.Filter.IDs) < maxValues && !hasNoCutoff(o),
 	}
+}
+
+// hasNoCutoff reports whether an operation is a purge whose age was not recorded, as by the command
+// of commit 4f0f208.
+func hasNoCutoff(o outbox.Operation) bool {
+	return Verb(o.Action) == Purge && o.Filter.IDs == nil && o.Filter.EndedTo.IsZero()
 }
 
 // Bulk reports whether the operation changed messages, and not a lane.
@@ -49,7 +55,7 @@ func (op operation) Chips() []chip { return chips(op.Filter) }
 // Affected returns a filter for the messages as they are after the operation, or nil if it deletes
 // them. Redrive clears their errors.
 func (op operation) Affected() url.Values {
-	if op.Action == Purge {
+	if op.Action == Purge || !op.whole {
 		return nil
 	}
 	q := maps.Clone(op.Filter)
@@ -72,8 +78,16 @@ func (op operation) Affected() url.Values {
 // Percent returns how much of the work is done.
 func (op operation) Percent() int64 { return min(100, 100*op.Done/max(1, op.Count)) }
 
+// Incomplete reports whether a deletion of content has finished and left some of it.
+func (op operation) Incomplete() bool {
+	return op.Action == redact && op.State == outbox.OperationFinished && op.Done < op.Count
+}
+
 // Tone returns the CSS class of the state.
 func (op operation) Tone() string {
+	if op.Incomplete() {
+		return "warn"
+	}
 	switch op.State {
 	case outbox.OperationRunning:
 		return "busy"
@@ -92,7 +106,10 @@ func (op operation) Result() string {
 	}
 	done := textOf(op.Action, op.Filter).done
 	text := count(op.Done) + " of " + count(op.Count) + " messages have " + done + "."
-	if op.Count == 1 && op.Done == 1 {
+	if op.Count == 0 { // the command confirms no number
+		text = count(op.Done) + " messages have " + done + "."
+	}
+	if op.Count <= 1 && op.Done == 1 {
 		return "The message has " + done + "."
 	}
 	switch {
@@ -102,6 +119,9 @@ func (op operation) Result() string {
 		text += " Then its process ended, or lost the database. The rest is unchanged."
 	case op.State == outbox.OperationStopped:
 		text += " The rest is unchanged."
+	case op.Incomplete():
+		text += " The others keep it, because they were in flight or are new. Search again when " +
+			"they have ended, and delete their content."
 	case op.State == outbox.OperationFinished && op.Done < op.Count:
 		text += " The others changed in the meantime."
 	}

@@ -110,14 +110,22 @@ func (h *Handler) begin(verb Verb) func(r *http.Request) (string, any, error) {
 	return func(r *http.Request) (string, any, error) {
 		b, count, err := confirmed(verb, r.PostForm)
 		if err == nil {
+			err = h.selectRecipient(r, verb, r.PostForm, &b.filter)
+		}
+		if err == nil {
 			err = b.check(h.db, h.options.Plugin)
+		}
+		if err == nil && verb == redact { // the result is measured against all that have content
+			var left outbox.Remainder
+			left, err = h.options.Plugin.Remaining(h.db.WithContext(r.Context()), b.filter)
+			count = max(count, left.Total())
 		}
 		if err != nil {
 			return "", nil, err
 		}
 		j, ctx, background, err := h.operations.add(func() outbox.Operation {
 			return h.record(r, outbox.Operation{
-				Action: string(verb), Filter: b.filter, Count: count, Rate: b.rate,
+				Action: string(verb), Filter: b.recorded(), Count: count, Rate: b.rate,
 			})
 		})
 		if err != nil {

@@ -81,7 +81,7 @@ var urgency = map[string]int{"bad": 2, "warn": 1}
 // Late returns the topics that are failing, late or slow, the worst first.
 func (o overview) Late() []topic {
 	return slices.DeleteFunc(o.Sorted(), func(t topic) bool {
-		return t.Held || t.Waited() < slowAfter
+		return t.Held || t.Waited() < slowAfter && !t.Unserved
 	})
 }
 

@@ -241,7 +241,7 @@ func TestMessagesByFilter(t *testing.T) {
 	hour := time.Now().UTC().Truncate(time.Hour)
 	from, to := hour.Format("2006-01-02T15:04"), hour.Add(2*time.Hour).Format(time.RFC3339)
 	for _, q := range []string{
-		"topic=email", "type=invoice&topic=", "tenant=acme", "key=order:42", "ordering_key=42",
+		"topic=email", "type=invoice", "tenant=acme", "key=order:42", "ordering_key=42",
 		"category=number", "code=550", "status=rejected&status=failed", "id=" + itoa(id),
 		"id=" + record.MessageID, "ended_from=" + from, "ended_to=" + to,
 		"topic=email&from=" + from + "&to=" + to,
@@ -262,10 +262,16 @@ func TestOverviewShowsWhatNeedsAttention(t *testing.T) {
 
 	text := pageText(get(t, h, "/"))
 
-	require.Contains(t, text, "email is late: 3 messages are due")
+	require.Contains(t, text, "No processor has served email")
 	require.Contains(t, text, "1 message failed or was rejected")
 	require.Contains(t, text, "sms: paused until it is resumed")
-	require.Contains(t, text, `no running processor has a transport for topic "email"`)
+	require.Contains(t, text, "start one that has a transport for it")
+
+	deliver(t, db, "email", "worker", nil)
+	enqueue(t, db, 3, outbox.Message{Topic: "email"})
+	require.NoError(t, db.Exec("UPDATE outbox SET due_at = '2026-01-31 15:04:05.000+00:00'").Error)
+	h.overview.expire()
+	require.Contains(t, pageText(get(t, h, "/")), "email is late: 3 messages are due")
 }
 
 func TestLanesShowRates(t *testing.T) {

@@ -25,7 +25,10 @@ func (l layout) Table() table {
 }
 
 // button is the button of an action on the records of a list.
-type button struct{ Path, Text string }
+type button struct {
+	Path, Text  string
+	RecipientOf int64 // the action is for all messages to the recipient of this record; or zero
+}
 
 // Buttons returns the actions that the user may perform on the records of the list.
 func (t table) Buttons() (buttons []button) {
@@ -37,7 +40,11 @@ func (t table) Buttons() (buttons []button) {
 	}
 	for _, verb := range verbs {
 		if t.allows(verb) && t.Page.May(verb, t.Query.Get("topic"), t.Query.Get("tenant")) {
-			buttons = append(buttons, button{string(verb), textOf(verb, t.Query).Name})
+			b := button{Path: string(verb), Text: textOf(verb, t.Query).Name}
+			if s, ok := t.Page.Data.(searched); ok && verb == redact {
+				b.RecipientOf = s.byRecipient()
+			}
+			buttons = append(buttons, b)
 		}
 	}
 	return buttons

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"embed"
 	"encoding/json"
+	"fmt"
 	"html/template"
 	"io/fs"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode"
 )
 
 //go:embed templates
@@ -203,6 +205,7 @@ func (s *site) show(w http.ResponseWriter, r *http.Request, status int, v view) 
 		err = json.NewEncoder(&body).Encode(v.json())
 	} else {
 		err = templates()[v.Template].ExecuteTemplate(&body, "layout.html", s.layout(r, v))
+		body = *showDirectionMarks(body.String())
 	}
 	if err != nil {
 		s.options.Logger.ErrorContext(r.Context(), "outbox: dashboard page failed", "error", err)
@@ -212,6 +215,23 @@ func (s *site) show(w http.ResponseWriter, r *http.Request, status int, v view) 
 	w.Header().Set("Content-Type", kind)
 	w.WriteHeader(status)
 	_, _ = w.Write(body.Bytes()) // the client may be gone
+}
+
+// showDirectionMarks spells out the characters in the text of a page that change the direction of
+// writing. One in a topic or a provider's code would reverse the page's own words. Attributes keep
+// them, because forms send them back. Templates escape all angle brackets that are not markup.
+func showDirectionMarks(page string) *bytes.Buffer {
+	shown := bytes.NewBuffer(make([]byte, 0, len(page)))
+	inTag := false
+	for _, r := range page {
+		inTag = r == '<' || inTag && r != '>'
+		if !inTag && r > unicode.MaxASCII && unicode.Is(unicode.Bidi_Control, r) {
+			fmt.Fprintf(shown, `\u%04x`, r)
+		} else {
+			shown.WriteRune(r)
+		}
+	}
+	return shown
 }
 
 func (s *site) layout(r *http.Request, v view) layout {

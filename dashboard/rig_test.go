@@ -158,6 +158,10 @@ func pages(h *Handler, id int64, q url.Values) (paths []string) {
 		if _, err := h.options.Plugin.GetOperation(h.db, 1); err != nil && strings.Contains(path, "{number}") {
 			continue
 		}
+		if len(filterQuery(q)) == 0 && (path == "/redact" || path == "/send-again") { // they need a filter
+			paths = append(paths, fmt.Sprintf("%s?id=%d", path, id))
+			continue
+		}
 		path = strings.NewReplacer("{$}", "", "{id}", fmt.Sprint(id), "{number}", "1").Replace(path)
 		paths = append(paths, path+"?"+q.Encode())
 	}

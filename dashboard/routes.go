@@ -34,6 +34,8 @@ func (h *Handler) routes() map[string]methods {
 		"/purge": {
 			get: h.render(h.confirmPage(Purge)), post: h.change(Purge, h.begin(Purge)),
 		},
+		"/workers":                  {get: h.general(h.workersPage)},
+		"/release":                  {post: h.change(Redrive, h.release)},
 		"/operations":               {get: h.general(h.operationsPage)},
 		"/operations/{number}":      {get: h.render(h.operationPage)},
 		"/operations/{number}/stop": {post: h.stopOperation},

@@ -18,6 +18,16 @@ type searched struct {
 	Done bool   `json:"-"` // there was a search
 }
 
+// byRecipient returns the id of a record that was found by its recipient, or zero.
+func (s searched) byRecipient() int64 {
+	for _, r := range s.Records {
+		if !named(r, s.Text) {
+			return r.ID
+		}
+	}
+	return 0
+}
+
 // searchForm is the page of a search that has not begun.
 func (s *site) searchForm(r *http.Request) (view, error) {
 	return searchView(searched{messages: messages{Query: scope(r.URL.Query())}}), nil

@@ -78,5 +78,5 @@ func TestActionsOnAMessage(t *testing.T) {
 	do("Delete content…", "/redact", url.Values{})
 	require.Contains(t, pageText(get(t, h, page)), "The recipient, the headers and the payload were deleted")
 	do("Purge…", "/purge", url.Values{})
-	require.Equal(t, map[outbox.Status]int{"pending": 1}, statuses(t, db))
+	require.Equal(t, map[outbox.Status]int{"cancelled": 1}, statuses(t, db), "the copy has lost its content")
 }

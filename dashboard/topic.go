@@ -71,7 +71,7 @@ func (t topic) Tone() string {
 	late := t.OldestDue >= lateAfter || t.OldestFailing >= failingAfter ||
 		t.OldestFailing >= lateAfter && !t.works
 	switch {
-	case late && !paused(t.TopicStats):
+	case t.Unserved, late && !paused(t.TopicStats):
 		return "bad"
 	case t.Held, t.Waited() >= slowAfter:
 		return "warn"
@@ -84,6 +84,8 @@ func (t topic) State() string {
 	switch {
 	case t.Held:
 		return reasonText(t.HeldReason)
+	case t.Unserved:
+		return "No processor"
 	case t.Fails():
 		return "Failing"
 	case t.OldestDue >= lateAfter:

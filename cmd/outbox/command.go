@@ -29,7 +29,7 @@ func commands() []command {
 		migrateCommand, sqlCommand, statsCommand, failuresCommand, listCommand, explainCommand,
 		redriveCommand, sendAgainCommand, redactCommand, purgeCommand, cancelCommand,
 		reviseCommand, releaseCommand, pauseCommand, resumeCommand, lanesCommand, rateCommand,
-		operationsCommand, serveCommand,
+		workersCommand, operationsCommand, serveCommand,
 	}
 }
 
@@ -58,7 +58,8 @@ type call struct {
 	dsn     string   // of the current database; empty: DATABASE_URL
 	plugin  outbox.Plugin
 	json    bool
-	creates bool // the command may create an SQLite file
+	changes *[]int64 // the ids of --id, if the command changes these records
+	creates bool     // the command may create an SQLite file
 }
 
 func newCall(cmd command, stdout, stderr io.Writer, getenv func(string) string) *call {

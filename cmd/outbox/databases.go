@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	driver "github.com/go-sql-driver/mysql"
+	"github.com/gorm-outbox/outbox"
 	"github.com/jackc/pgx/v5"
+	"gorm.io/gorm"
 )
 
 // onEach runs the command on each database of --dsn. With several, it puts the name of a database
@@ -30,6 +32,11 @@ func (c *call) onEach(ctx context.Context, act func(context.Context) error) erro
 	if err != nil {
 		return err
 	}
+	if c.changes != nil && len(*c.changes) > 0 {
+		if err := c.checkIDs(ctx, names); err != nil {
+			return err
+		}
+	}
 	var all parts
 	for i, name := range names {
 		c.dsn = c.dsns[i]
@@ -41,6 +48,38 @@ func (c *call) onEach(ctx context.Context, act func(context.Context) error) erro
 		}
 	}
 	return all.err()
+}
+
+// checkIDs refuses an id that more than one database has, because these are different messages. If
+// a database does not answer, nobody can tell.
+func (c *call) checkIDs(ctx context.Context, names []string) error {
+	where := map[int64]string{}
+	ids := slices.Compact(slices.Sorted(slices.Values(*c.changes)))
+	for i, name := range names {
+		c.dsn = c.dsns[i]
+		err := c.database(ctx, func(db *gorm.DB) error {
+			for part := range slices.Chunk(ids, maxPage) {
+				found, err := c.plugin.List(db, outbox.ListOptions{
+					Filter: outbox.Filter{IDs: part, Limit: maxPage},
+				})
+				if err != nil {
+					return err
+				}
+				for _, r := range found {
+					if other, taken := where[r.ID]; taken {
+						return usageError(fmt.Sprintf("record %d also exists in %s; pass only the "+
+							"--dsn of the database that you mean", r.ID, other))
+					}
+					where[r.ID] = name
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("nothing was changed: %s: %w", name, err)
+		}
+	}
+	return nil
 }
 
 // names returns a different name for each database of --dsn. Two can differ only in their options,

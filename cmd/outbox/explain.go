@@ -42,22 +42,21 @@ func (c *call) explain(ctx context.Context) error {
 	}
 	return c.database(ctx, func(db *gorm.DB) error {
 		answers := make([]explanationJSON, len(ids))
-		var missing error
+		var missing []error
 		for i, id := range ids {
 			why, err := c.plugin.Explain(db, id)
 			switch {
 			case errors.Is(err, gorm.ErrRecordNotFound):
 				answers[i] = explanationJSON{ID: id}
-				missing = errors.Join(
-					missing, nothingError(fmt.Sprintf("there is no record %d", id)),
-				)
+				missing = append(missing, nothingError(fmt.Sprintf("there is no record %d", id)))
 			case err != nil:
 				return err
 			default:
 				answers[i] = explanationJSON{id, true, &why}
 			}
 		}
-		return errors.Join(c.print(answers, func(w io.Writer) { sentences(w, answers) }), missing)
+		err := c.print(answers, func(w io.Writer) { sentences(w, answers) })
+		return errors.Join(err, errors.Join(missing...))
 	})
 }
 

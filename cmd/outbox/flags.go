@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -43,20 +45,34 @@ func (c *call) text(to *string, name, usage string) {
 }
 
 // ids defines a flag for record ids. They are separated by commas, or come one a line as from psql
-// and spreadsheets, or the flag is repeated.
+// and spreadsheets, or the flag is repeated. The value "-" reads them from standard input.
 func (c *call) ids(to *[]int64, name, usage string) {
-	c.flag(name, usage, true, func(value string) error {
+	c.changes = to
+	c.flag(name, usage+";\n\t- reads them from standard input", true, func(value string) error {
+		if value == "-" {
+			input, err := readText(os.Stdin)
+			if err != nil {
+				return fmt.Errorf("cannot be read from standard input: %w", err)
+			}
+			value = string(input)
+		}
 		ids, err := parseIDs(value)
 		*to = append(*to, ids...)
 		return err
 	})
 }
 
+// groupedDigits matches a line such as 1,203 or 1 203, which a spreadsheet writes for one number.
+var groupedDigits = regexp.MustCompile(`(?m)^\W*\d{1,3}([, \x{a0}\x{202f}]\d{3})+\W*$`)
+
 func betweenIDs(r rune) bool {
 	return unicode.IsSpace(r) || strings.ContainsRune(",;\ufeff", r) // a byte order mark
 }
 
 func parseIDs(value string) ([]int64, error) {
+	if strings.Contains(strings.TrimSpace(value), "\n") && groupedDigits.MatchString(value) {
+		return nil, errors.New("must have one id a line, without thousands separators")
+	}
 	texts := strings.FieldsFunc(value, betweenIDs)
 	wrong := errors.New("must be record ids: whole numbers above 0")
 	if len(texts) == 0 { // no ids would select all records
@@ -65,7 +81,7 @@ func parseIDs(value string) ([]int64, error) {
 	ids := make([]int64, len(texts))
 	for i, text := range texts {
 		id, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || id < 1 {
+		if err != nil || id < 1 || len(texts) > 1 && text[0] == '0' { // as in 1,023
 			return nil, wrong
 		}
 		ids[i] = id

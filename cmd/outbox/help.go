@@ -14,6 +14,8 @@ const exitCodes = `Exit codes:
   2  invalid command line; nothing was done
   3  explain: a record does not exist; cancel, revise, pause, operations --stop: nothing
      was changed
+  4  redact, purge by --id or --recipient: selected messages remain; stats --check: a topic
+     needs attention
 `
 
 // overview returns the output of "outbox help".

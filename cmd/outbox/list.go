@@ -45,6 +45,9 @@ recipient are included only with --reveal.`,
 		o := outbox.ListOptions{Filter: outbox.Filter{Limit: defaultPage}}
 		f := &o.Filter
 		c.filterFlags(f)
+		c.changes = nil
+		c.text((*string)(&f.Report), "report",
+			"only with this `REPORT`: bounced, complained, failed, delivered")
 		c.text(
 			&f.IdempotencyKey, "key",
 			"only this idempotency `KEY`; it is unique within a --tenant",
@@ -95,6 +98,9 @@ func (c *call) list(ctx context.Context, o outbox.ListOptions) error {
 		printed := make([]outbox.Record, len(records))
 		for i, r := range records {
 			printed[i] = inUTC(r)
+			if !o.Reveal {
+				printed[i] = printed[i].Masked()
+			}
 		}
 		err = c.print(printed, func(w io.Writer) { recordTable(w, records, o.Reveal) })
 		if err != nil {
@@ -175,6 +181,9 @@ func recordTable(w io.Writer, records []outbox.Record, reveal bool) {
 func status(r outbox.Record) string {
 	if r.Status == outbox.StatusPending && r.ExpiresAt != nil && r.ExpiresAt.Before(time.Now()) {
 		return "pending, expired"
+	}
+	if r.ReportStatus != nil && *r.ReportStatus == outbox.ReportBounced {
+		return string(r.Status) + ", bounced"
 	}
 	return string(r.Status)
 }

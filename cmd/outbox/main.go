@@ -24,6 +24,7 @@ const (
 	exitFailed  = 1
 	exitUsage   = 2
 	exitNothing = 3
+	exitRemains = 4
 )
 
 func main() {
@@ -116,7 +117,7 @@ func (c *call) finish(ctx context.Context, err error) int {
 		return exitOK
 	}
 	code := exitCode(err)
-	text := clean(lines.Replace(strings.TrimPrefix(err.Error(), "outbox: ")))
+	text := clean(lines.Replace(firstLines(strings.TrimPrefix(err.Error(), "outbox: "))))
 	if code == exitFailed && ctx.Err() != nil {
 		text = "interrupted"
 	}
@@ -125,6 +126,16 @@ func (c *call) finish(ctx context.Context, err error) int {
 		_, _ = fmt.Fprintf(c.stderr, "see \"outbox %s --help\"\n", c.name)
 	}
 	return code
+}
+
+// firstLines shortens an error with a line for each of many records.
+func firstLines(text string) string {
+	const most = 10
+	all := strings.Split(text, "\n")
+	if len(all) <= most {
+		return text
+	}
+	return fmt.Sprintf("%s\nand %d more", strings.Join(all[:most], "\n"), len(all)-most)
 }
 
 // lines joins the lines of an error into one.
@@ -136,6 +147,8 @@ func exitCode(err error) int {
 		return exitUsage
 	case errors.As(err, new(nothingError)):
 		return exitNothing
+	case errors.As(err, new(remainsError)):
+		return exitRemains
 	default:
 		return exitFailed
 	}
@@ -150,3 +163,9 @@ func (e usageError) Error() string { return string(e) }
 type nothingError string
 
 func (e nothingError) Error() string { return string(e) }
+
+// remainsError means that the command worked, but something is left for a person to do. The exit
+// code is 4.
+type remainsError string
+
+func (e remainsError) Error() string { return string(e) }

@@ -29,6 +29,9 @@ or with --stop {stopped}.`,
 		c.number(&limit, "limit", fmt.Sprintf("at most `N`; default: %d", defaultPage), maxPage)
 		c.number(&stop, "stop", "stop the operation with this `ID`", math.MaxInt)
 		return func(ctx context.Context) error {
+			if stop != 0 && len(c.dsns) > 1 {
+				return usageError("each database numbers its operations; --stop takes one --dsn")
+			}
 			if stop != 0 {
 				return c.stopOperation(ctx, int64(stop))
 			}

@@ -12,6 +12,8 @@ import (
 	"text/tabwriter"
 	"time"
 	"unicode"
+
+	"github.com/gorm-outbox/outbox"
 )
 
 // print writes a result to stdout: v as JSON with --json, and the output of text otherwise. Tabs in
@@ -125,8 +127,9 @@ type tally struct {
 	of     string // the singular of what was counted; empty: record
 	count  int64
 	dryRun bool
-	more   bool  // the count of a dry run has stopped at its limit
-	err    error // why the command stopped early, or found nothing
+	more   bool              // the count of a dry run has stopped at its limit
+	left   *outbox.Remainder // selected messages that a deletion has left; nil: not counted
+	err    error             // why the command stopped early, or found nothing
 }
 
 // report prints a tally and returns its error. After a failure it prints what was done before.
@@ -137,6 +140,13 @@ func (c *call) report(t tally) error {
 	}
 	complete := t.err == nil || exitCode(t.err) == exitNothing
 	v := map[string]any{t.done: t.count, "dry_run": t.dryRun, "complete": complete && !t.more}
+	if t.left != nil {
+		v["remaining"] = t.left
+	}
+	if t.left != nil && t.left.Total() > 0 {
+		v["complete"] = false
+		t.err = remainsError(whyRemaining(*t.left))
+	}
 	err := c.print(v, func(w io.Writer) { _, _ = fmt.Fprintln(w, t.sentence(complete)) })
 	if err != nil {
 		return err

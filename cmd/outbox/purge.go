@@ -28,7 +28,9 @@ again.
 A dry run stops at 100,000 records or after five seconds. It then says "at least", and
 complete is false in JSON.
 
-JSON: {purged, dry_run, complete}.`,
+If messages of --id or --recipient remain with their content, the exit code is 4.
+
+JSON: {purged, dry_run, complete}, and with --id or --recipient remaining as for redact.`,
 	example: "outbox purge --older-than 30d --status sent\noutbox purge --id 4711",
 	setup: func(c *call) func(ctx context.Context) error {
 		var o outbox.PurgeOptions
@@ -41,7 +43,7 @@ JSON: {purged, dry_run, complete}.`,
 				"expired; default: all five",
 		)
 		c.ids(&o.Filter.IDs, "id", "only these `ID`s, of any age; can be repeated")
-		c.text(&o.Filter.Recipient, "recipient", "only exactly this `ADDRESS`, of any age")
+		c.text(&o.Filter.Recipient, "recipient", "only this `ADDRESS`, of any age, as for redact")
 		c.text(&o.Filter.Topic, "topic", "only this `TOPIC`")
 		c.text(&o.Filter.TenantID, "tenant", "only this `TENANT`")
 		c.number(
@@ -76,18 +78,18 @@ func (c *call) purge(ctx context.Context, o outbox.PurgeOptions) error {
 		}
 	}
 	return c.database(ctx, func(db *gorm.DB) error {
-		if anyAge {
+		if !before {
 			now, err := c.plugin.Now(db)
 			if err != nil {
 				return err
 			}
-			o.Before = now.Add(time.Millisecond) // it is exclusive
+			o.Before = now.Add(time.Millisecond - o.OlderThan) // it is exclusive
+			o.OlderThan = 0
 		}
-		purged := c.purgeOld(db, o)
-		if anyAge && purged.err == nil && o.Filter.Statuses == nil {
-			c.noteNotPurged(db, o.Filter, purged.count)
+		if anyAge {
+			return c.reportDeletion(db, o.Filter, c.purgeOld(db, o))
 		}
-		return c.report(purged)
+		return c.report(c.purgeOld(db, o))
 	})
 }
 
@@ -95,27 +97,14 @@ func (c *call) purgeOld(db *gorm.DB, o outbox.PurgeOptions) tally {
 	if o.DryRun {
 		return c.countOld(db, o)
 	}
-	n, err := c.change(db, outbox.Operation{Action: "purge", Filter: o.Filter}, false,
+	recorded := o.Filter
+	recorded.EndedTo = o.Before // the dashboard offers to purge the rest by this filter
+	n, err := c.change(db, outbox.Operation{Action: "purge", Filter: recorded}, false,
 		func(db *gorm.DB, progress func(done int64)) (int64, error) {
 			o.Progress = progress
 			return c.plugin.Purge(db, o)
 		})
 	return tally{done: "purged", count: n, err: err}
-}
-
-// noteNotPurged tells about messages that were selected and stay, or that there are none.
-func (c *call) noteNotPurged(db *gorm.DB, f outbox.Filter, purged int64) {
-	if c.json {
-		return
-	}
-	f.Statuses = []outbox.Status{outbox.StatusPending, outbox.StatusProcessing}
-	n, err := c.plugin.Count(db, f)
-	switch {
-	case err == nil && n > 0:
-		c.note("%d more have not ended and stay: cancel them first with \"outbox cancel\"", n)
-	case err == nil && purged == 0:
-		c.note("no message matches")
-	}
 }
 
 // A dry run stops at countUpTo records or after countFor, because a table can have millions of old

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/gorm-outbox/outbox"
 	"gorm.io/gorm"
@@ -11,20 +13,21 @@ var redactCommand = command{
 	name: "redact",
 	does: "delete the content of messages and keep their records",
 	body: `
-For a person who wants their data deleted. Recipient, payload, headers and error text are
-deleted. The record stays as proof, with its ids, keys and times. "outbox purge" also deletes
-the records.
+For a person who wants their data deleted. Recipient, payload, headers, error text and the
+provider's id are deleted, also in copies. The record stays as proof, with its own ids, keys
+and times. "outbox purge" also deletes the records.
 
 Pending, rejected and failed messages are cancelled, because nothing of them is left to send.
-Messages that are being sent are left out: run the command again when they have ended.
+Those with an idempotency key end as suppressed, which keeps the key. Messages that are being
+sent remain, and the exit code is 4: run the command again when they have ended.
 
-JSON: {redacted, dry_run, complete}.`,
+JSON: {redacted, dry_run, complete, remaining: {sending, pending, ended}}.`,
 	example: "outbox redact --recipient ana@example.com --dry-run\noutbox redact --id 4711",
 	setup: func(c *call) func(ctx context.Context) error {
 		var o outbox.CancelOptions
 		f := &o.Filter
 		c.ids(&f.IDs, "id", "only these `ID`s, separated by commas; can be repeated")
-		c.text(&f.Recipient, "recipient", "only exactly this `ADDRESS`")
+		c.text(&f.Recipient, "recipient", "only this `ADDRESS`; e-mail in any case, with any name")
 		c.text(&f.Topic, "topic", "only this `TOPIC`")
 		c.text(&f.TenantID, "tenant", "only this `TENANT`")
 		c.text(&f.OrderingKey, "ordering-key", "only this ordering `KEY`")
@@ -44,22 +47,46 @@ func (c *call) redact(ctx context.Context, o outbox.CancelOptions) error {
 				o.Progress = progress
 				return c.plugin.Redact(db, o)
 			})
-		if err == nil && !c.noteSending(db, o.Filter) && n == 0 {
-			c.note("no message matches that has its content")
-		}
-		return c.report(tally{
-			done: "redacted", of: "message", count: n, dryRun: o.DryRun, err: err,
-		})
+		result := tally{done: "redacted", of: "message", count: n, dryRun: o.DryRun, err: err}
+		return c.reportDeletion(db, o.Filter, result)
 	})
 }
 
-// noteSending tells about messages that were left out because they are being sent, if any.
-func (c *call) noteSending(db *gorm.DB, f outbox.Filter) bool {
-	f.Statuses = []outbox.Status{outbox.StatusProcessing}
-	n, err := c.plugin.Count(db, f)
-	if err != nil || n == 0 {
-		return false
+// reportDeletion reports the deletion of a person's data, and which of the selected messages
+// remain.
+func (c *call) reportDeletion(db *gorm.DB, f outbox.Filter, t tally) error {
+	if t.err != nil {
+		return c.report(t)
 	}
-	c.note("%d more are being sent: run the command again when they have ended", n)
-	return true
+	left, err := c.plugin.Remaining(db, f)
+	switch {
+	case err != nil:
+		t.err = fmt.Errorf("cannot tell whether messages remain: %w", err)
+	case t.dryRun && left.Total() > t.count:
+		c.note("%d more would remain, because they have not ended", left.Total()-t.count)
+	case t.count+left.Total() == 0:
+		c.note("no message matches that has its content")
+	}
+	if err == nil && !t.dryRun {
+		t.left = &left
+	}
+	return c.report(t)
+}
+
+// whyRemaining says how many messages remain after a deletion, and what to do about them.
+func whyRemaining(left outbox.Remainder) string {
+	var reasons []string
+	for _, kind := range []struct {
+		n   int64
+		why string
+	}{
+		{left.Sending, "being sent: run the command again when they have ended"},
+		{left.Pending, `pending: redact them, or cancel them first with "outbox cancel"`},
+		{left.Ended, "locked, new, or blocking an ordering key: run it again, or redact them"},
+	} {
+		if kind.n > 0 {
+			reasons = append(reasons, fmt.Sprintf("%d %s", kind.n, kind.why))
+		}
+	}
+	return "messages remain with their content; " + strings.Join(reasons, "; ")
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
 
@@ -64,8 +65,23 @@ func (c *call) redrive(ctx context.Context, o outbox.RedriveOptions, waiting boo
 		if err == nil && n == 0 {
 			c.whyNoRedrive(db, o.Filter)
 		}
+		if err == nil {
+			c.noteHolds(db, o.Filter)
+		}
 		return c.report(tally{done: "redriven", count: n, dryRun: o.DryRun, err: err})
 	})
+}
+
+// noteHolds names the selected lanes that a provider's failures hold. A retry does not end a hold.
+func (c *call) noteHolds(db *gorm.DB, f outbox.Filter) {
+	lanes, _ := c.plugin.Lanes(db) // nothing depends on the hint
+	for _, l := range lanes {
+		if l.Reason != policy.HoldPaused && (f.Topic == "" || f.Topic == l.Topic) &&
+			(l.TenantID == "" || l.TenantID == f.TenantID) {
+			c.note("topic %s is held (%s), so its messages still wait; \"outbox resume\" ends that",
+				clean(l.Topic), l.Reason)
+		}
+	}
 }
 
 // whyNoRedrive prints a hint if no message was redriven. An error of the database does not matter,

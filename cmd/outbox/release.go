@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"github.com/gorm-outbox/outbox"
 	"gorm.io/gorm"
 )
 
@@ -13,8 +14,7 @@ var releaseCommand = command{
 Ends the leases of a dead worker, so that other workers can claim its messages at once.
 Otherwise they wait until the leases expire. The attempts stay counted.
 
-To find the OWNER, use "outbox explain ID" or the field lease_owner of
-"outbox list --status processing --json".
+To find the OWNER, use "outbox workers" or "outbox explain ID".
 
 Make sure that the worker is dead: messages that it is still sending are sent twice.
 
@@ -29,6 +29,11 @@ JSON: {released, dry_run, complete}.`,
 			}
 			return c.database(ctx, func(db *gorm.DB) error {
 				n, err := c.plugin.ReleaseLeases(db, owner)
+				if n > 0 {
+					c.begin(db, outbox.Operation{
+						Action: "release", Note: owner, Done: n, State: outbox.OperationFinished,
+					})
+				}
 				if err == nil && n == 0 {
 					c.note("this owner has no lease; \"outbox release --help\" tells where it is")
 				}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"io"
 	"os"
 
 	"github.com/gorm-outbox/outbox"
@@ -56,7 +58,7 @@ func readRevision(recipient, file string) (r outbox.Revision, err error) {
 		r.Recipient = &recipient
 	}
 	if file != "" {
-		payload, err := readText(file)
+		payload, err := readFile(file)
 		switch {
 		case err != nil:
 			return r, usageError("--payload: " + err.Error())
@@ -68,14 +70,23 @@ func readRevision(recipient, file string) (r outbox.Revision, err error) {
 	return r, nil
 }
 
-// readText returns the content of a file in UTF-8. Editors and shells of Windows begin a file with
-// a byte order mark, which JSON does not allow, or write it in UTF-16.
-func readText(file string) ([]byte, error) {
-	content, err := os.ReadFile(file)
+func readFile(name string) ([]byte, error) {
+	file, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	content, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	defer file.Close()
+	return readText(file)
+}
+
+// readText returns at most maxPayload bytes of text in UTF-8. Editors and shells of Windows begin a
+// file with a byte order mark, which JSON does not allow, or write it in UTF-16.
+func readText(from io.Reader) ([]byte, error) {
+	decoded := transform.NewReader(from, unicode.BOMOverride(transform.Nop))
+	content, err := io.ReadAll(io.LimitReader(decoded, maxPayload+1))
+	if len(content) > maxPayload {
+		return nil, errors.New("it is larger than 64 MiB")
+	}
 	return content, err
 }
 
@@ -97,6 +108,21 @@ func (c *call) revise(ctx context.Context, id int64, r outbox.Revision) error {
 			)
 			return c.report(tally{done: "revised", err: err})
 		}
+		c.begin(db, outbox.Operation{
+			Action: "revise", Filter: outbox.Filter{IDs: []int64{id}}, Note: revisedParts(r),
+			Done: 1, State: outbox.OperationFinished,
+		})
 		return c.report(tally{done: "revised", count: 1})
 	})
+}
+
+// revisedParts names what a revision changes, without the values, which are private.
+func revisedParts(r outbox.Revision) string {
+	switch {
+	case r.Payload == nil:
+		return "recipient"
+	case r.Recipient == nil:
+		return "payload"
+	}
+	return "recipient and payload"
 }

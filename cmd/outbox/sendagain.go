@@ -16,8 +16,8 @@ For messages that never arrived, or that had the wrong content. Each is enqueued
 with a new message id. The provider has accepted the first one, so the recipient may get
 both. "outbox explain" of the old record names the copy.
 
-Messages that have a copy or have expired are left out, so the command can be run again
-after an interrupt. To send a copy again, select the copy.
+Copies, messages that have a copy and expired ones are left out, so the command can be run
+again after an interrupt. To send a copy again, select it with --id.
 
 JSON: {copied, dry_run, complete}.`,
 	example: "outbox send-again --id 4711\noutbox send-again --topic email --type invoice " +
@@ -26,6 +26,8 @@ JSON: {copied, dry_run, complete}.`,
 		var o outbox.RedriveOptions
 		f := &o.Filter
 		c.ids(&f.IDs, "id", "only these `ID`s, separated by commas; can be repeated")
+		c.text(&o.NewRecipient, "recipient",
+			"send the copies to this corrected `ADDRESS`; needs --id")
 		c.text(&f.Topic, "topic", "only this `TOPIC`")
 		c.text(&f.Type, "type", "only this `TYPE`")
 		c.text(&f.TenantID, "tenant", "only this `TENANT`")
@@ -43,6 +45,9 @@ JSON: {copied, dry_run, complete}.`,
 func (c *call) sendAgain(ctx context.Context, o outbox.RedriveOptions) error {
 	if !selects(o.Filter) {
 		return usageError("no filter is set; select the messages")
+	}
+	if o.NewRecipient != "" && o.Filter.IDs == nil {
+		return usageError("--recipient is the new address, not a filter; select messages with --id")
 	}
 	return c.database(ctx, func(db *gorm.DB) error {
 		n, err := c.change(db, outbox.Operation{

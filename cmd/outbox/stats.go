@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
 
@@ -31,6 +32,7 @@ var statsCommand = command{
                  the most frequent cause: alert on this time, too; see "outbox failures"
   HELD           why nothing is delivered: paused, rate_limited, breaker_open or refused; "partly"
                  if only tenants or types are held; see "outbox lanes"
+  BOUNCED        enqueued in the last hour and reported as bounced: outbox list --report bounced
 
 If OLDEST DUE of a topic grows, no processor serves the topic, or its processors are too
 slow. If that of FAILING grows, its provider refuses messages. Counting stops at 100,000 records:
@@ -39,17 +41,28 @@ a count with a + may be higher.
 JSON: an array of {topic, due, scheduled, retrying, processing, lease_expired, recent,
 recent_sent, rejected, failed, blocked, blocked_keys, oldest_due_seconds, failing,
 oldest_failing_seconds, failing_category, failing_code, capped, recent_capped, dead_capped,
-held, held_reason, held_until, held_tenants, rate_per_second}.
+held, held_reason, held_until, held_tenants, rate_per_second, recent_bounced, unserved,
+last_served_at}.
+
+--check is for monitoring. It exits with 4 if a topic that is not paused has no processor, a
+message due for 5 minutes, one failing for 15 minutes, or a blocked ordering key. It exits with
+1 if a database does not answer. JSON: an array of the problems as strings.
 
 With --topic, it also shows the tenants that enqueued most of the topic's newest messages.
 JSON: {stats, messages, since, tenants}. stats is an array as above. tenants is an array of
 {tenant_id, messages, waiting}, counted among the newest messages, whose number and first time
 are messages and since.`,
-	example: `outbox stats --json | jq '.[] | select(.oldest_failing_seconds > 900) | .topic'`,
+	example: "outbox stats --topic email\noutbox stats --check",
 	setup: func(c *call) func(ctx context.Context) error {
 		var topic string
 		c.text(&topic, "topic", "only this `TOPIC`, and its top tenants")
-		return func(ctx context.Context) error { return c.stats(ctx, topic) }
+		check := c.flags.Bool("check", false, "print only what needs attention, and exit with 4")
+		return func(ctx context.Context) error {
+			if *check {
+				return c.check(ctx, topic)
+			}
+			return c.stats(ctx, topic)
+		}
 	},
 }
 
@@ -63,6 +76,11 @@ func (c *call) stats(ctx context.Context, topic string) error {
 		lanes, err := c.plugin.Lanes(db)
 		if err != nil {
 			return err
+		}
+		for _, t := range topics {
+			if t.Unserved {
+				c.note("%s", clean(t.Topic+": "+problemOf(t)))
+			}
 		}
 		if topic == "" {
 			return c.print(topics, func(w io.Writer) { statsTable(w, topics, lanes) })
@@ -83,6 +101,51 @@ func (c *call) stats(ctx context.Context, topic string) error {
 			tenantsTable(w, shares)
 		})
 	})
+}
+
+// check prints the problems of all topics, or of one, and returns an error if there are any.
+func (c *call) check(ctx context.Context, topic string) error {
+	return c.database(ctx, func(db *gorm.DB) error {
+		topics, err := c.plugin.Backlog(db)
+		if err != nil {
+			return err
+		}
+		problems := []string{}
+		for _, t := range topics {
+			if problem := problemOf(t); problem != "" && (topic == "" || topic == t.Topic) {
+				problems = append(problems, t.Topic+": "+problem)
+			}
+		}
+		err = c.print(problems, func(w io.Writer) {
+			for _, problem := range problems {
+				row(w, problem)
+			}
+		})
+		if err == nil && len(problems) > 0 {
+			err = remainsError("the outbox needs attention")
+		}
+		return err
+	})
+}
+
+// problemOf returns the most urgent problem of a topic, or an empty string. The limits are those of
+// the alerts of oteloutbox.
+func problemOf(t outbox.TopicStats) string {
+	switch {
+	case t.HeldReason == policy.HoldPaused:
+		return ""
+	case t.Unserved && t.LastServedAt != nil:
+		return "no processor has served this topic since " + stamp(t.LastServedAt)
+	case t.Unserved:
+		return "no processor has served this topic"
+	case t.OldestFailing > 15*time.Minute:
+		return "failing: " + failing(t)
+	case t.OldestDue > 5*time.Minute:
+		return "a message has been due for " + t.OldestDue.Round(time.Second).String()
+	case t.BlockedKeys > 0:
+		return fmt.Sprintf("ordering keys wait for a dead message: %d", t.BlockedKeys)
+	}
+	return ""
 }
 
 // topicStats is what "outbox stats --topic" prints as JSON.
@@ -107,7 +170,7 @@ func tenantsTable(w io.Writer, shares outbox.TenantShares) {
 func statsTable(w io.Writer, topics []outbox.TopicStats, lanes []outbox.LaneState) {
 	row(
 		w, "TOPIC", "DUE", "SCHEDULED", "PROCESSING", "LEASE EXPIRED", "RECENT", "RECENT SENT",
-		"REJECTED", "FAILED", "BLOCKED KEYS", "OLDEST DUE", "FAILING", "HELD",
+		"REJECTED", "FAILED", "BLOCKED KEYS", "OLDEST DUE", "FAILING", "HELD", "BOUNCED",
 	)
 	for _, t := range topics {
 		var oldest string
@@ -118,7 +181,8 @@ func statsTable(w io.Writer, topics []outbox.TopicStats, lanes []outbox.LaneStat
 			count(t.Processing, t.Capped),
 			count(t.LeaseExpired, t.Capped), count(t.Recent, t.RecentCapped),
 			count(t.RecentSent, t.RecentCapped), t.Rejected, t.Failed,
-			t.BlockedKeys, oldest, failing(t), held(t, lanes))
+			t.BlockedKeys, oldest, failing(t), held(t, lanes),
+			count(t.RecentBounced, t.RecentCapped))
 	}
 }
 

@@ -104,17 +104,17 @@ func TestDeletePerson(t *testing.T) {
 		require.Contains(r, r.exits(exitUsage, "redact", "--topic=").stderr, "is empty")
 		require.Equal(r, values{"redacted": 3.0, "dry_run": true, "complete": true},
 			decode[values](r.T, r.ok("redact", "--recipient", "ana@example.com", "--dry-run", "--json")))
-		got := r.exits(exitOK, "redact", "--recipient", "ana@example.com")
+		got := r.exits(exitRemains, "redact", "--recipient", "ana@example.com")
 		require.Equal(r, "3 messages redacted\n", got.stdout)
-		require.Contains(r, got.stderr, "1 more are being sent")
+		require.Contains(r, got.stderr, "1 being sent")
 		require.Equal(r, map[string]int{"sent": 2, "cancelled": 1, "processing": 1, "pending": 1}, r.statuses())
 
 		require.Equal(r, "1 record purged\n", r.ok("purge", "--id", fmt.Sprint(ids[0])))
 		r.change(values{"recipient": "ben@example.com"}, ids[1])
 		require.Equal(r, "1 record purged\n", r.ok("purge", "--recipient", "ben@example.com"))
-		got = r.exits(exitOK, "purge", "--id", fmt.Sprint(ids[4]))
+		got = r.exits(exitRemains, "purge", "--id", fmt.Sprint(ids[4]))
 		require.Equal(r, "0 records purged\n", got.stdout)
-		require.Contains(r, got.stderr, "1 more have not ended and stay")
+		require.Contains(r, got.stderr, "1 pending")
 		for _, args := range [][]string{{"purge", "--id=99"}, {"purge", "--id=99", "--dry-run"}, {"redact", "--id=99"}} {
 			require.Contains(r, r.exits(exitOK, args...).stderr, "no message matches")
 		}

@@ -45,6 +45,8 @@ func TestDrills(t *testing.T) {
 		{"a provider refuses everything", drillOutage}, {"a customer got no mail", drillCustomer},
 		{"a template is broken", drillTemplate}, {"a tenant floods a topic", drillFlood},
 		{"the disk fills", drillDisk}, {"a person wants to be forgotten", drillPerson},
+		{"a person has 120 messages, one in flight", drillPersonInFlight},
+		{"the only processor is dead", drillDeadProcessor},
 	} {
 		t.Log(drill.name)
 		drill.run(r, page, home)
@@ -167,4 +169,38 @@ func drillPerson(r *rig.Rig, page *browser.Page, home string) {
 	require.Contains(page, page.Text("main"), "lost")
 	require.Zero(page, r.Count(person))
 	require.Equal(page, left, r.Count("redacted_at IS NOT NULL"))
+}
+
+func drillPersonInFlight(r *rig.Rig, page *browser.Page, home string) {
+	const person = "recipient = 'ana@example.org'"
+	r.Enqueue(120, outbox.Message{Topic: "letters", Recipient: "ana@example.org"})
+	r.Exec("UPDATE outbox SET status = 'processing' WHERE id = (SELECT max(id) FROM outbox)")
+	page.Visit(home + "search")
+	page.Fill("Id, key", "ana@example.org")
+	page.Click("Search")
+	page.Click("Delete content")
+	require.Contains(page, page.Text("h1"), "Delete the content of 119 messages")
+	require.Contains(page, page.Text("main"), "1 more is in flight")
+	page.Screenshot("redact-in-flight")
+	page.Click("Delete content")
+	page.Await(`document.querySelector("main").innerText.includes("Incomplete")`)
+	require.Contains(page, page.Text("main"), "119 of 120 messages")
+	require.Equal(page, 1, r.Count(person))
+}
+
+func drillDeadProcessor(r *rig.Rig, page *browser.Page, home string) {
+	deliver(r, "push", nil)
+	r.Enqueue(5, outbox.Message{Topic: "push"})
+	r.Exec(`UPDATE outbox_workers SET owner = 'web-7', mode = 'running', seen_at = now() - interval '9 minutes',
+		alive_until = now() - interval '8 minutes' WHERE topics = '["push"]'`)
+	r.Exec(`UPDATE outbox SET status = 'processing', lease_owner = 'web-7', leased_until = now() + interval '1 hour',
+		due_at = now() - interval '9 minutes', updated_at = now() - interval '9 minutes' WHERE topic = 'push'`)
+	page.Visit(home)
+	page.Click("Workers")
+	page.Screenshot("workers-dead")
+	page.ClickIn("web-7", "Release")
+	require.Zero(page, r.Count("topic = 'push' AND leased_until > now()"))
+	page.Visit(home)
+	require.Contains(page, page.Text(".attention"), "No processor has served push since")
+	page.Screenshot("overview-unserved")
 }

@@ -27,6 +27,7 @@ var pages = map[string]string{
 	"rejected":      "messages/81",
 	"failures":      "failures",
 	"lanes":         "lanes",
+	"workers":       "workers",
 	"pause":         "pause?topic=email",
 	"resume":        "resume?topic=whatsapp",
 	"without-match": "failures?code=none",

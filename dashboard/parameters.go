@@ -1,0 +1,65 @@
+package dashboard
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// selectorNames are the parameters that select messages or a worker, besides filterNames.
+var selectorNames = []string{"found", "recipient_of", "owner"}
+
+// optionNames are the other parameters. In a Fleet, a colon and a database can follow some.
+var optionNames = []string{
+	"after", "search", "text", "until", "count", "more", "typed", "rate", "for", "note",
+	"per_minute",
+}
+
+// checkParameters refuses a request with a parameter that would be ignored, because without it more
+// messages are selected than the caller meant. It applies to scripts and to bulk actions. The forms
+// of a browser send empty fields, and a person sees the filter before confirming.
+func checkParameters(r *http.Request) error {
+	_, isBulk := texts[Verb(strings.TrimPrefix(r.URL.Path, "/"))]
+	script := wantsJSON(r)
+	if !script && !isBulk {
+		return nil
+	}
+	values, err := url.ParseQuery(r.URL.RawQuery)
+	if err == nil && r.Method == http.MethodPost {
+		if len(values) > 0 {
+			return refusal{http.StatusBadRequest, "Send the parameters of a POST in its body."}
+		}
+		err = r.ParseForm()
+		values = r.PostForm
+	}
+	if err != nil {
+		return refusal{http.StatusBadRequest, "The form is malformed or too long."}
+	}
+	for name, given := range values {
+		if problem := checkParameter(name, given, script); problem != "" {
+			return refusal{
+				http.StatusBadRequest,
+				"The parameter " + strconv.Quote(name[:min(len(name), 40)]) + " " + problem + ".",
+			}
+		}
+	}
+	return nil
+}
+
+// checkParameter returns what is wrong with a parameter, or an empty string.
+func checkParameter(name string, values []string, script bool) string {
+	option, _, _ := strings.Cut(name, ":")
+	switch {
+	case slices.Contains(optionNames, option):
+		return ""
+	case !slices.Contains(filterNames, name) && !slices.Contains(selectorNames, name):
+		return "is unknown; a filter has " + strings.Join(filterNames, ", ")
+	case script && slices.Contains(values, ""):
+		return "is empty"
+	case script && len(values) > 1 && name != "id" && name != "status" && name != "found":
+		return "is given twice"
+	}
+	return ""
+}
