@@ -23,8 +23,9 @@ const queryTimeout = 5 * time.Second
 // Backlog adds metrics about the waiting messages in db. They cover the outboxes that have this
 // Telemetry as their Instrument. Without one, it returns [outbox.ErrNotInstalled].
 //
-// Call Backlog once for each database, in the processes that run processors. Each process reports
-// the same numbers: use the maximum, not the sum.
+// Call Backlog once for each database, in the processes that run processors, and in one that does
+// not, so that the numbers outlive them. Each process reports the same numbers: use the maximum,
+// not the sum.
 //
 // The numbers come from [outbox.Backlog]. It is called when metrics are collected, at most once per
 // Interval. While the database does not answer, these metrics are absent.
@@ -61,6 +62,7 @@ type backlog struct {
 	failing    metric.Int64ObservableGauge
 	failingFor metric.Float64ObservableGauge
 	blocked    metric.Int64ObservableGauge
+	unserved   metric.Int64ObservableGauge
 	held       metric.Int64ObservableGauge
 	tenants    metric.Int64ObservableGauge
 
@@ -75,7 +77,7 @@ type place struct{ table, topic string }
 
 func (b *backlog) register() error {
 	meter := b.telemetry.meter
-	var errs [7]error
+	var errs [8]error
 	b.messages, errs[0] = meter.Int64ObservableUpDownCounter("outbox.messages",
 		metric.WithUnit("{message}"), metric.WithDescription("Messages in the table by state."))
 	b.age, errs[1] = meter.Float64ObservableGauge("outbox.oldest_due.age",
@@ -93,11 +95,13 @@ func (b *backlog) register() error {
 	b.blocked, errs[6] = meter.Int64ObservableGauge("outbox.keys.blocked",
 		metric.WithUnit("{key}"),
 		metric.WithDescription("Ordering keys that wait for a dead message."))
+	b.unserved, errs[7] = meter.Int64ObservableGauge("outbox.topic.unserved",
+		metric.WithDescription("1 while messages wait and no processor serves their topic."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return err
 	}
 	_, err := meter.RegisterCallback(b.observe, b.messages, b.age, b.held, b.tenants, b.failing,
-		b.failingFor, b.blocked)
+		b.failingFor, b.blocked, b.unserved)
 	return err
 }
 
@@ -122,6 +126,11 @@ func (b *backlog) observe(ctx context.Context, o metric.Observer) error {
 		o.ObserveInt64(b.blocked, s.BlockedKeys, own)
 		o.ObserveInt64(b.tenants, s.HeldTenants, own)
 		b.observeHold(o, s, own)
+		var unserved int64
+		if s.Unserved {
+			unserved = 1
+		}
+		o.ObserveInt64(b.unserved, unserved, own)
 		for state, n := range map[string]int64{
 			"due": s.Due, "scheduled": s.Scheduled, "processing": s.Processing,
 			"lease_expired": s.LeaseExpired, "rejected": s.Rejected, "failed": s.Failed,

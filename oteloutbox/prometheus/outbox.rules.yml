@@ -89,10 +89,18 @@ groups:
           summary: "The database refuses statements of the processors of {{ $labels.outbox_table }}"
           description: The log of the processors shows the error code.
 
+      - alert: OutboxUnserved
+        expr: max by (outbox_table, messaging_destination_name) (outbox_topic_unserved) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No processor has served {{ $labels.messaging_destination_name }} for minutes"
+          description: Messages wait, and no processor of the topic is alive. "outbox workers" shows when each was last seen.
+
       - alert: OutboxBlind
         expr: absent(outbox_oldest_due_age_seconds)
         for: 10m
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
           summary: No process reports the backlog of the outbox
           description: No process that called Backlog is running, or none can reach the database. Alerts about the backlog cannot fire.

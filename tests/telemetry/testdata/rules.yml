@@ -34,6 +34,14 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 17m, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 3h, exp_samples: []}
 
+  - name: the only processor is dead, and the web process reports the backlog
+    interval: 1m
+    input_series:
+      - {series: 'outbox_oldest_due_age_seconds{outbox_table="outbox", messaging_destination_name="sms"}', values: 0+60x10}
+      - {series: 'outbox_topic_unserved{outbox_table="outbox", messaging_destination_name="sms"}', values: 0 1x9}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{alertname="OutboxUnserved", severity="critical"}', value: 1}]}
+
   - name: one bounce
     interval: 1m
     input_series:
