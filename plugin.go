@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"slices"
 
@@ -54,7 +55,8 @@ type Plugin struct {
 	// WakeUp makes Enqueue wake the processors of other processes, so that they deliver a message
 	// milliseconds after its commit instead of at the next poll. It needs PostgreSQL, and a
 	// [Listener] in those processes. Enqueue sends them a NOTIFY outside the caller's transaction.
-	// It always wakes the processors that are in Run in its own process.
+	// Without it, Enqueue wakes only the processors that were made from the same gorm.Open, and so
+	// none of a [Fleet].
 	WakeUp bool
 	// DeleteSent deletes the record of a message once it has been sent, for applications that need
 	// no history. An idempotency key then prevents duplicates only until the message has been sent.
@@ -105,7 +107,8 @@ func (p Plugin) Initialize(db *gorm.DB) error {
 	if err != nil {
 		return err
 	}
-	if err := in.prepare(db); err != nil {
+	store.KeepSessions(db)
+	if err := in.prepare(db); err != nil && !(p.SkipMigrate && fromMock(err)) {
 		return err
 	}
 	if !p.SkipMigrate {
@@ -119,6 +122,12 @@ func (p Plugin) Initialize(db *gorm.DB) error {
 	// GORM keeps p as the caller passed it, so the installation is stored separately.
 	db.Plugins[in.Name()] = in
 	return nil
+}
+
+// fromMock reports whether an error comes from neither a server nor a connection. That is how a
+// mock such as go-sqlmock answers the queries that check the settings of MySQL.
+func fromMock(err error) bool {
+	return !errors.Is(err, ErrInvalid) && store.ErrorCode(err) == "unknown"
 }
 
 var (

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
@@ -371,8 +372,8 @@ func TestDatabaseErrors(t *testing.T) {
 func TestSlowDatabase(t *testing.T) {
 	h, db := open(t, Options{Timeout: time.Millisecond})
 	block := func(tx *gorm.DB) { <-tx.Statement.Context.Done() }
-	require.NoError(t, db.Callback().Query().Before("gorm:query").Register("block", block))
-	require.NoError(t, db.Callback().Row().Before("gorm:row").Register("block", block))
+	require.NoError(t, store.Session(t.Context(), db).Callback().Query().Before("gorm:query").Register("block", block))
+	require.NoError(t, store.Session(t.Context(), db).Callback().Row().Before("gorm:row").Register("block", block))
 	w := request(h, http.MethodGet, "/messages", nil)
 	require.Equal(t, http.StatusServiceUnavailable, w.Code, w.Body)
 }

@@ -205,7 +205,7 @@ func unattempted(reason policy.Category) string {
 	}
 }
 
-// Quiet returns a context for [outbox.Processor.Run] that drops the spans of GORM's own tracing. A
+// Quiet returns a context for [outbox.Processor.Run] that drops the spans of a traced driver. A
 // processor queries the table every second, and each query would create a span. Spans of deliveries
 // and their child spans are kept. Quiet works with samplers that follow the parent span, as the
 // SDK's default does.

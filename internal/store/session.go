@@ -8,19 +8,18 @@ import (
 	"time"
 
 	"gorm.io/gorm"
-	"gorm.io/gorm/logger"
 )
 
 // Session returns the outbox's own handle on the pool or transaction of db. It has none of the
-// caller's clauses, hooks or logging: a log of the outbox's SQL would contain payloads and
-// recipients. It also bypasses GORM's prepared-statement wrappers. They are no faster than the
-// cache of the driver, and can deadlock an exhausted pool.
+// caller's clauses, hooks, callbacks or logging: a log or a trace of the outbox's SQL would contain
+// payloads and recipients. It also bypasses GORM's prepared-statement wrappers. They are no faster
+// than the cache of the driver, and can deadlock an exhausted pool.
 func Session(ctx context.Context, db *gorm.DB) *gorm.DB {
-	h := db.Session(&gorm.Session{
-		NewDB: true, Context: ctx, SkipHooks: true, SkipDefaultTransaction: true,
-		Logger: logger.Discard,
-	})
+	h := db.Session(&gorm.Session{NewDB: true, Context: ctx, SkipHooks: true})
 	h.Statement.ConnPool = unwrapPrepared(h.Statement.ConnPool)
+	*h.Config = *plainConfig(db) // Session has given h a copy
+	h.ConnPool = db.ConnPool
+	h.DryRun = db.DryRun
 	return h
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/oteloutbox"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
@@ -332,7 +333,7 @@ func TestC204_LinesOfTheLogNameTheirSpan(t *testing.T) {
 	require.Equal(t, span.SpanID().String(), line.SpanID)
 }
 
-// TestQuietDropsTheSpansOfPolling: GORM's tracing makes a span of each statement. Under Quiet those
+// TestQuietDropsTheSpansOfPolling: a traced driver makes a span of each statement. Under Quiet those
 // of the processor are not sampled, while its deliveries and what is below them are.
 func TestQuietDropsTheSpansOfPolling(t *testing.T) {
 	tel := newTelemetry(t, oteloutbox.Options{})
@@ -350,9 +351,9 @@ func TestQuietDropsTheSpansOfPolling(t *testing.T) {
 		_, span := tracer.Start(tx.Statement.Context, "statement")
 		span.End()
 	}
-	require.NoError(t, db.Callback().Raw().Before("*").Register("traced", traced))
-	require.NoError(t, db.Callback().Row().Before("*").Register("traced", traced))
-	require.NoError(t, db.Callback().Query().Before("*").Register("traced", traced))
+	require.NoError(t, store.Session(t.Context(), db).Callback().Raw().Before("*").Register("traced", traced))
+	require.NoError(t, store.Session(t.Context(), db).Callback().Row().Before("*").Register("traced", traced))
+	require.NoError(t, store.Session(t.Context(), db).Callback().Query().Before("*").Register("traced", traced))
 	require.Equal(t, 1, p.ProcessOnce(oteloutbox.Quiet(t.Context())).Sent)
 	require.Positive(t, statements)
 	require.Empty(t, tel.named("statement"))
