@@ -148,12 +148,11 @@ func BenchmarkCreateCallbacks(b *testing.B) {
 	tx := db.Model(&benchOrder{})
 	require.NoError(b, tx.Statement.Parse(&benchOrder{}))
 	create := db.Callback().Create()
-	check, prepare, enqueue := create.Get("outbox:check"), create.Get("outbox:prepare"), create.Get("outbox:enqueue")
+	save, enqueue := create.Get("outbox:save"), create.Get("outbox:enqueue")
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := 0; i < b.N; i++ {
-		check(tx)
-		prepare(tx)
+		save(tx)
 		enqueue(tx)
 	}
 }

@@ -5,6 +5,7 @@ go 1.26.0
 replace github.com/gorm-outbox/outbox => ../
 
 require (
+	github.com/DATA-DOG/go-sqlmock v1.5.2
 	github.com/VictoriaMetrics/metricsql v0.87.6
 	github.com/chromedp/cdproto v0.160.12
 	github.com/chromedp/chromedp v0.24.2

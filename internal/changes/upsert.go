@@ -1,133 +1,202 @@
 package changes
 
 import (
-	"cmp"
-	"errors"
+	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"gorm.io/gorm"
 	"gorm.io/gorm/clause"
 )
 
-// upsert runs an INSERT with ON CONFLICT, which may insert a row, update it or leave it alone. GORM
-// saves associations with such statements. Each server tells in its own way which rows are new.
-func (s *statement) upsert(on clause.OnConflict) (err error) {
-	updated := slices.DeleteFunc(slices.Clone(on.DoUpdates), func(a clause.Assignment) bool {
-		return slices.Contains(s.Statement.Schema.PrimaryFieldDBNames, a.Column.Name)
-	}) // for DO NOTHING, MySQL sets the key to itself
-	if s.Name() == "mysql" && !s.scans() {
-		return s.attempt(func() error { return s.insertEach(on, updated) })
+// upsert is an INSERT that returns its rows, prepared to tell the new ones from those that it has
+// updated. GORM saves associations with upserts.
+type upsert struct {
+	stmt  *gorm.Statement
+	marks []string // expressions to return; the first is 1 for a new row
+	// created returns the keys of the new rows, on a server that cannot mark them.
+	created func() (map[string]bool, error)
+}
+
+func (s *statement) onConflict() clause.OnConflict {
+	on, _ := s.stmt.Clauses["ON CONFLICT"].Expression.(clause.OnConflict)
+	return on
+}
+
+// upsertSet returns what an upsert sets in an existing row, without key columns that it sets to
+// themselves. That is how GORM writes DO NOTHING for MySQL.
+func (s *statement) upsertSet() clause.Set {
+	on := s.onConflict()
+	if on.DoNothing && !s.mysql() {
+		return nil
 	}
-	var marks []string
-	var existed map[string]reflect.Value
+	return slices.DeleteFunc(slices.Clone(on.DoUpdates), func(a clause.Assignment) bool {
+		from, _ := a.Value.(clause.Column)
+		target := slices.Contains(on.Columns, a.Column) && s.isKey(a)
+		return from == a.Column || from.Name == a.Column.Name && target
+	})
+}
+
+// isKey reports whether an assignment is to a column of the primary key.
+func (s *statement) isKey(a clause.Assignment) bool {
+	return slices.Contains(s.stmt.Schema.PrimaryFieldDBNames, a.Column.Name)
+}
+
+// inserted returns what an INSERT puts into some columns, for each row. It is nil for a row that
+// leaves one of them to the server.
+func (s *statement) inserted(columns []string) [][]any {
+	values, _ := s.stmt.Clauses["VALUES"].Expression.(clause.Values)
+	all := make([][]any, len(values.Values))
+	for i, row := range values.Values {
+		for _, name := range columns {
+			at := slices.Index(values.Columns, clause.Column{Name: name})
+			generated := s.db.DefaultValueOf(s.stmt.Schema.FieldsByDBName[name])
+			if at < 0 || row[at] == nil || reflect.DeepEqual(row[at], generated) {
+				all[i] = nil
+				break
+			}
+			all[i] = append(all[i], row[at])
+		}
+	}
+	return all
+}
+
+// prepareUpsert makes the statement mark each existing row until the row is returned. PostgreSQL
+// has transaction settings for this. MariaDB has session variables, so its mark contains the time.
+func (s *statement) prepareUpsert() (up upsert, err error) {
+	on := s.onConflict()
 	switch {
-	case len(on.DoUpdates) == 0: // only new rows are returned
-	case s.Name() == "sqlite":
-		existed, err = s.existing()
+	case len(on.DoUpdates) == 0 || on.DoNothing && !s.mysql(): // only new rows are returned
+		return upsert{stmt: s.stmt}, nil
+	case s.db.Name() == "sqlite":
+		return s.compareKeys()
+	case s.mysql():
+		const now = "FLOOR(UNIX_TIMESTAMP(NOW(6))*1000000)" // the same for the whole statement
+		on.DoUpdates = s.marked(on.DoUpdates, clause.Expr{SQL: "@outbox:=" + now})
+		up.marks = []string{ // the first mention makes the variable known in a new session
+			"IF(0,@outbox:=0,COALESCE(@outbox<>" + now + ",1))", "@outbox:=0",
+		}
 	default:
-		marks = s.mark(on)
+		mark := []clause.Expression{clause.Expr{SQL: "set_config('outbox.row','old',true)='old'"}}
+		if len(on.Where.Exprs) > 0 { // unlike AND, CASE has an order
+			mark = []clause.Expression{
+				clause.Expr{SQL: "CASE WHEN ? THEN ? END", Vars: []any{grouped(on.Where), mark[0]}},
+			}
+		}
+		on.Where.Exprs = mark
+		up.marks = []string{
+			"(COALESCE(current_setting('outbox.row',true),'')<>'old')::int",
+			"set_config('outbox.row','',true)",
+		}
+	}
+	up.stmt, err = s.with(on)
+	return up, err
+}
+
+// compareKeys prepares an upsert of SQLite, which has no variables. It has one writer at a time,
+// so the new rows are those that a query finds after the statement and not before.
+func (s *statement) compareKeys() (up upsert, err error) {
+	names := s.stmt.Schema.PrimaryFieldDBNames
+	if len(names) == 0 {
+		return up, errNoKey
+	}
+	if slices.ContainsFunc(s.set, s.isKey) {
+		return up, errNewKey
+	}
+	// Take the write lock first. A transaction that has read cannot wait for it.
+	key := s.column(names[0])
+	if _, err := s.exec(s.build("UPDATE ? SET ?=? WHERE 0", s.source(), key, key)); err != nil {
+		return up, err
+	}
+	given := s.inserted(names)
+	var last any // rows with a generated key come after this one
+	if slices.ContainsFunc(given, func(key []any) bool { return key == nil }) {
+		found, err := s.read("SELECT coalesce(max(rowid),0) FROM ?", s.source())
+		if err != nil {
+			return up, err
+		}
+		last = found.rows[0][0]
+	}
+	given = slices.DeleteFunc(given, func(key []any) bool { return key == nil })
+	before, err := s.findKeys(given, last)
+	return upsert{stmt: s.stmt, created: func() (map[string]bool, error) {
+		after, err := s.findKeys(given, last)
+		for key := range before {
+			delete(after, key)
+		}
+		return after, err
+	}}, err
+}
+
+// findKeys returns which of some keys exist, and the keys of the rows after a rowid, if any.
+func (s *statement) findKeys(keys [][]any, after any) (map[string]bool, error) {
+	names := s.stmt.Schema.PrimaryFieldDBNames
+	where := clause.Expr{SQL: "0"}
+	for _, key := range keys {
+		where.Vars = append(where.Vars, key)
+	}
+	if len(keys) > 0 {
+		rows := clause.Expr{SQL: "?" + strings.Repeat(",?", len(keys)-1), Vars: where.Vars}
+		where = clause.Expr{
+			SQL: "(?) IN (SELECT * FROM (VALUES ?))", Vars: []any{s.list(names), rows},
+		}
+	}
+	if after != nil {
+		where = clause.Expr{SQL: "? OR rowid>?", Vars: []any{where, after}}
+	}
+	found, err := s.read("SELECT ? FROM ? WHERE ?", s.list(names), s.source(), where)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := s.decode(found)
+	existing := make(map[string]bool, len(rows))
+	for _, row := range rows {
+		existing[row.key] = true
+	}
+	return existing, err
+}
+
+// noteInserted notes the rows that an INSERT has returned.
+func (s *statement) noteInserted(up upsert, found, marks *table) error {
+	rows, err := s.decode(found)
+	var created map[string]bool
+	if err == nil && up.created != nil {
+		created, err = up.created()
 	}
 	if err != nil {
 		return err
 	}
-	all, err := s.returning(marks...)
-	switch {
-	case err != nil:
-		return err
-	case len(all.found) == len(s.models):
-		s.passed = s.byKey(s.models) // the server may have generated keys
-	case !on.DoNothing && len(on.Where.Exprs) == 0:
+	on := s.onConflict()
+	all := len(rows) >= len(s.inserted(nil))
+	if !all && !on.DoNothing && len(on.Where.Exprs) == 0 && !s.modified("IGNORE") {
 		return errCount
 	}
-	for i, row := range all.found {
-		key, model, err := s.receiver(row)
-		if err != nil {
+	for i, row := range rows {
+		model := s.passed[row.key]
+		if all && i < len(s.models) { // the server may have generated the key
+			model = s.models[i]
+		}
+		op := Create
+		marked := len(up.marks) > 0 && text(marks.rows[i][0]) != "1"
+		if marked || created != nil && !created[row.key] {
+			op = Update
+		}
+		delete(created, row.key) // a later row of the statement may update it
+		if op == Update && len(s.set) == 0 {
+			continue
+		}
+		if err := s.addRow(row, model, op); err != nil {
 			return err
 		}
-		_, old := existed[key]
-		s.addUpsert(model, all.created[i] && !old, updated)
 	}
 	return nil
 }
 
-// addUpsert notes a row that an upsert has created, updated or left alone.
-func (s *statement) addUpsert(model reflect.Value, created bool, updated clause.Set) {
-	if created {
-		s.add(model, Create, nil)
-	} else if len(updated) > 0 {
-		s.add(model, Update, updated)
+// text returns a string or a number of a driver as a string.
+func text(value any) string {
+	if b, ok := value.([]byte); ok {
+		return string(b)
 	}
-}
-
-// mark makes the statement mark each row that existed until the row is returned. It returns the
-// expressions that tell whether a returned row is new, and remove the mark. PostgreSQL has settings
-// of a transaction for this. MariaDB has variables of a session, so the mark contains the time.
-func (s *statement) mark(on clause.OnConflict) []string {
-	if s.Name() == "postgres" {
-		mark := clause.Expr{SQL: "set_config('outbox.row','old',true)='old'"}
-		where := []clause.Expression{mark}
-		if len(on.Where.Exprs) > 0 {
-			where = []clause.Expression{clause.And(on.Where.Exprs...), mark}
-		}
-		on.Where.Exprs = where
-		s.rebuild(on)
-		return []string{
-			"COALESCE(current_setting('outbox.row',true),'')<>'old'",
-			"set_config('outbox.row','',true)",
-		}
-	}
-	const now = "FLOOR(UNIX_TIMESTAMP(NOW(6))*1000000)" // the same for the whole statement
-	column := clause.Column{Name: s.Statement.Schema.DBNames[0]}
-	on.DoUpdates = append(slices.Clip(on.DoUpdates), clause.Assignment{
-		Column: column,
-		Value:  clause.Expr{SQL: "IF(@outbox:=" + now + ",?,?)", Vars: []any{column, column}},
-	})
-	s.rebuild(on)
-	return []string{ // the first mention makes the variable known in a new session
-		"IF(0,@outbox:=0,COALESCE(@outbox<>" + now + ",1))", "@outbox:=0",
-	}
-}
-
-// existing returns the rows that an upsert finds. SQLite does not tell them from new rows, so the
-// statement runs twice, and the first time is undone.
-func (s *statement) existing() (map[string]reflect.Value, error) {
-	if len(s.Statement.Schema.PrimaryFields) == 0 {
-		return nil, errNoKey
-	}
-	var all *returned
-	err := s.attempt(func() (err error) {
-		if all, err = s.query(); err != nil {
-			return err
-		}
-		defer all.Close()
-		for all.Next() {
-		}
-		return cmp.Or(all.Err(), errUndo)
-	})
-	if !errors.Is(err, errUndo) {
-		return nil, err
-	}
-	if len(all.found) == 0 { // the condition of the upsert is false
-		return nil, nil
-	}
-	found, err := s.find(nil, s.whereKeys(all.found))
-	return s.byKey(found), err
-}
-
-var errUndo = errors.New("undo")
-
-// attempt undoes what write has written if it fails, as the server does with one statement.
-func (s *statement) attempt(write func() error) error {
-	const savePoint = "outbox_rows"
-	tx := s.Session(&gorm.Session{NewDB: true})
-	if err := tx.SavePoint(savePoint).Error; err != nil {
-		return err
-	}
-	err := write()
-	if err != nil {
-		s.RowsAffected = 0
-		_ = tx.RollbackTo(savePoint)
-	}
-	return err
+	return fmt.Sprint(value)
 }

@@ -33,13 +33,15 @@ func eachSeed(t *testing.T, n uint64, test func(seed uint64)) {
 // TestRandomStatements runs random statements on random rows.
 func TestRandomStatements(t *testing.T) {
 	eachPair(t, workshop, func(p *pair) {
-		eachSeed(p.t, 50, func(seed uint64) {
-			r := rand.New(rand.NewPCG(seed, 1))
-			p.reset(randomStock(r)...)
-			kind := kinds[r.IntN(len(kinds))]
+		all := slices.Concat(kinds, combined)
+		eachSeed(p.t, 3*uint64(len(all)), func(seed uint64) {
+			kind := all[seed%uint64(len(all))]
 			name := fmt.Sprintf("seed %d: %s", seed, kind.name)
-			p.same(name, func(db *gorm.DB) (*gorm.DB, any) {
-				return kind.run(draw{rand.New(rand.NewPCG(seed, 2)), db})
+			p.apart(name, func(p *pair) {
+				p.reset(randomStock(rand.New(rand.NewPCG(seed, 1)))...)
+				p.same(name, func(db *gorm.DB) (*gorm.DB, any) {
+					return kind.run(draw{rand.New(rand.NewPCG(seed, 2)), db})
+				})
 			})
 		})
 		for refusal, n := range p.refused {
@@ -183,11 +185,14 @@ func (d draw) conflict() clause.OnConflict {
 	return all[d.IntN(len(all))]
 }
 
-// kinds are the kinds of statements.
-var kinds = []struct {
+// kind is a kind of statement.
+type kind struct {
 	name string
 	run  func(d draw) (*gorm.DB, any)
-}{
+}
+
+// kinds are the usual statements.
+var kinds = []kind{
 	{"create", func(d draw) (*gorm.DB, any) { g := d.whole(); return d.handle().Create(&g), &g }},
 	{"create several", func(d draw) (*gorm.DB, any) {
 		all := several(d, d.gadget)

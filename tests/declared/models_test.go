@@ -80,6 +80,27 @@ type seat struct {
 	Guest string
 }
 
+// order declares nothing, but its lines do.
+type order struct {
+	ID    int64 `gorm:"primaryKey;autoIncrement:false"`
+	Note  string
+	Lines []line `gorm:"constraint:-"`
+}
+
+// line has a key of two columns, of which the server generates one. SQLite does so only if that
+// column is the whole key of the table.
+type line struct {
+	ID      int64  `gorm:"primaryKey;autoIncrement"`
+	Tenant  string `gorm:"primaryKey;size:20"`
+	OrderID int64
+}
+
+func (line) TableName() string { return "order_lines" }
+
+func (l *line) OutboxMessages(_ context.Context, c outbox.Change) ([]outbox.Message, error) {
+	return announce(c, "order_lines", l.ID, l.Tenant)
+}
+
 // BeforeSave changes a value that is not stored, and one that is.
 func (g *gadget) BeforeSave(tx *gorm.DB) error {
 	g.Note += "s"
@@ -96,7 +117,9 @@ func (g *gadget) AfterUpdate(*gorm.DB) error {
 }
 
 func (g *gadget) OutboxMessages(_ context.Context, c outbox.Change) ([]outbox.Message, error) {
-	return announce(c, "gadgets", g.ID)
+	ms, err := announce(c, "gadgets", g.ID)
+	ms[0].Recipient = g.Code
+	return ms, err
 }
 
 func (m maker) OutboxMessages(_ context.Context, c outbox.Change) ([]outbox.Message, error) {

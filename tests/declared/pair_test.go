@@ -4,10 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +21,6 @@ type pair struct {
 	plain, declared *gorm.DB
 	key             *int64 // the greatest that has been generated
 	refused         map[string]int
-	counts          bool // the server does not return rows, so GORM counts generated keys
 }
 
 // tables are the tables of the models, with the number of columns of their keys. Rows are deleted
@@ -35,7 +31,8 @@ var tables = []struct {
 }{
 	{"gadget_labels", []string{"gadget_id", "label_name"}}, {"parts", []string{"id"}},
 	{"gadgets", []string{"id"}}, {"makers", []string{"id"}}, {"labels", []string{"name"}},
-	{"seats", []string{"seat_row", "place"}},
+	{"seats", []string{"seat_row", "place"}}, {"order_lines", []string{"id", "tenant"}},
+	{"orders", []string{"id"}},
 }
 
 // statement runs a statement and returns its result and what the caller has passed.
@@ -48,7 +45,7 @@ const withoutStatistics = `DO $$ DECLARE t text; BEGIN
 END $$`
 
 // workshop is the models of most tests, in the order in which their tables are made.
-var workshop = []any{&maker{}, &label{}, &gadget{}, &part{}, &seat{}}
+var workshop = []any{&maker{}, &label{}, &gadget{}, &part{}, &seat{}, &order{}, &line{}}
 
 // eachPair runs the test on each engine, beside each other, with the tables of some models.
 func eachPair(t *testing.T, models []any, test func(p *pair)) {
@@ -56,7 +53,7 @@ func eachPair(t *testing.T, models []any, test func(p *pair)) {
 	for _, engine := range rig.Engines {
 		t.Run(engine.Name, func(t *testing.T) {
 			t.Parallel()
-			p := &pair{t: t, counts: engine.Name == "mysql", key: new(int64), refused: map[string]int{}}
+			p := &pair{t: t, key: new(int64), refused: map[string]int{}}
 			for _, db := range []**gorm.DB{&p.plain, &p.declared} {
 				*db = engine.Open(t, gorm.Config{NowFunc: func() time.Time { return instant }})
 				require.NoError(t, (*db).AutoMigrate(models...))
@@ -92,7 +89,7 @@ func (p *pair) reset(rows ...any) {
 func (p *pair) empty(tx *gorm.DB) {
 	p.t.Helper()
 	if tx.Name() == "postgres" { // rows are then found in the same order
-		rig.Exec(p.t, tx, "TRUNCATE gadget_labels, parts, gadgets, makers, labels, seats")
+		rig.Exec(p.t, tx, "TRUNCATE gadget_labels, parts, gadgets, makers, labels, seats, orders, order_lines RESTART IDENTITY")
 		rig.Exec(p.t, tx, "SELECT setval('gadgets_id_seq', ?), setval('parts_id_seq', ?)", *p.key, *p.key+500)
 		return
 	}
@@ -101,6 +98,8 @@ func (p *pair) empty(tx *gorm.DB) {
 	}
 	rig.Exec(p.t, tx, "INSERT INTO gadgets (id) VALUES (?)", *p.key)
 	rig.Exec(p.t, tx, "INSERT INTO parts (id) VALUES (?)", *p.key+500)
+	rig.Exec(p.t, tx, "INSERT INTO order_lines (id, tenant) VALUES (?, '')", *p.key)
+	rig.Exec(p.t, tx, "DELETE FROM order_lines")
 	rig.Exec(p.t, tx, "DELETE FROM gadgets")
 	rig.Exec(p.t, tx, "DELETE FROM parts")
 }
@@ -174,12 +173,9 @@ func (p *pair) same(name string, s statement) {
 	plain, declared := p.run(p.plain, s), p.run(p.declared, s)
 	messages := rig.Records(p.t, p.declared)
 	rig.Exec(p.t, p.declared, "DELETE FROM outbox")
-	if p.counts {
-		plain.number(*p.key, nil)
-		declared.number(*p.key, messages)
-	}
 	if errors.Is(declared.err, outbox.ErrInvalid) {
-		p.refused[fmt.Sprint(name, ": ", declared.err)]++
+		p.refused[declared.err.Error()]++
+		require.Regexp(p.t, documented[p.declared.Name()], declared.err, "%s: the refusal", name)
 		require.Equal(p.t, before, declared.rows, "%s: a refused statement has written", name)
 		require.Empty(p.t, messages, name)
 		return
@@ -191,51 +187,33 @@ func (p *pair) same(name string, s statement) {
 	requireMessages(p.t, name, before, declared.rows, messages)
 }
 
-var (
-	numbers = regexp.MustCompile(`\b\d{4,}\b`)
-	ids     = regexp.MustCompile(`"ID":\d+`)
-)
-
-// number replaces generated keys by their order. MySQL leaves other gaps between the keys of several
-// rows that are inserted one by one. Then GORM also counts wrongly what it gives to the caller.
-func (v *view) number(from int64, messages []outbox.Record) {
-	generated := map[int]bool{}
-	for _, row := range v.rows {
-		if id, _ := strconv.Atoi(row["id"]); id > int(from) {
-			generated[id] = true
-		}
-	}
-	order := slices.Sorted(maps.Keys(generated))
-	replace := func(text string) string {
-		id, _ := strconv.Atoi(text)
-		if i, found := slices.BinarySearch(order, id); found {
-			return fmt.Sprint("new ", i)
-		}
-		return text
-	}
-	rows := map[string]map[string]string{}
-	for name, row := range v.rows {
-		for _, column := range []string{"id", "gadget_id"} {
-			if value, ok := row[column]; ok {
-				row[column] = replace(value)
-			}
-		}
-		rows[numbers.ReplaceAllStringFunc(name, replace)] = row
-	}
-	for i := range messages {
-		messages[i].Type = numbers.ReplaceAllStringFunc(messages[i].Type, replace)
-	}
-	v.rows = rows
-	v.passed = ids.ReplaceAllString(v.passed, "")
+// documented are the refusals that docs/application.md lists for each dialect, for these tables.
+var documented = map[string]string{
+	"postgres": "^$",
+	"sqlite":   "OR REPLACE",
+	"mysql":    "from a map|IGNORE skips|changes the primary key|rows of this batch are new",
 }
 
-var database = regexp.MustCompile(`test_\d+_\d+`)
+// apart runs a part of the test whose failure does not end the others.
+func (p *pair) apart(name string, test func(p *pair)) {
+	p.t.Run(name, func(t *testing.T) {
+		part := *p
+		part.t = t
+		test(&part)
+	})
+}
 
-// text returns an error without the name of the database.
+var database = regexp.MustCompile(`test_\d+_\d+|near 'RETURNING .*`)
+
+// text returns an error without the name of the database, and without the RETURNING clause that a
+// syntax error quotes, to which the plugin may add columns.
 func text(err error) string { return database.ReplaceAllString(fmt.Sprint(err), "") }
 
 // silent is the end of the name of a statement that skips the hooks.
 const silent = "without hooks"
+
+// ofRows is the end of the name of a statement whose receivers must have the code of their rows.
+const ofRows = "of rows"
 
 // requireMessages requires a message for each row that differs, and no other except that an UPDATE
 // may have set what a row had.
@@ -253,6 +231,14 @@ func requireMessages(
 		case op == "delete":
 			require.Contains(t, before, row, "%s: %s", name, m.Type)
 		}
+		stored := after[row]
+		if op == "delete" {
+			stored = before[row]
+		}
+		require.NotNil(t, stored, "%s: %s is about no row", name, m.Type)
+		if strings.HasSuffix(name, ofRows) {
+			require.Equal(t, stored["code"], m.Recipient, "%s: the receiver of %s", name, m.Type)
+		}
 	}
 	if strings.HasSuffix(name, silent) {
 		require.Empty(t, said, name)
@@ -261,8 +247,8 @@ func requireMessages(
 	moved := 0 // rows whose key has changed
 	for row, now := range after {
 		old, existed := before[row]
-		if strings.HasPrefix(row, "gadget_labels") {
-			continue // GORM's own model of the join table declares nothing
+		if strings.HasPrefix(row, "gadget_labels") || strings.HasPrefix(row, "orders") {
+			continue // their models declare nothing
 		}
 		if !existed && strings.Contains(said["update "+row], " id ") {
 			moved++

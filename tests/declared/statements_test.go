@@ -44,9 +44,7 @@ func TestStatements(t *testing.T) {
 			creates, upserts, saves, updates, deletes, associations, others,
 		} {
 			for name, s := range group {
-				p.t.Run(name, func(t *testing.T) {
-					p := *p
-					p.t = t
+				p.apart(name, func(p *pair) {
 					p.reset(stock()...)
 					p.same(name, s)
 				})

@@ -1,0 +1,124 @@
+package changes
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
+)
+
+const errRaw = Refusal("the SQL was not built from GORM's clauses; let GORM build it" + orSkipHooks)
+
+func (s *statement) mysql() bool { return s.db.Name() == "mysql" }
+
+// has reports whether the statement has a clause.
+func (s *statement) has(name string) bool {
+	_, ok := s.stmt.Clauses[name]
+	return ok
+}
+
+// builds reports whether the dialect has a clause in statements of this kind.
+func (s *statement) builds(name string) bool { return slices.Contains(s.stmt.BuildClauses, name) }
+
+// modified reports whether the statement has a modifier, such as IGNORE.
+func (s *statement) modified(word string) bool {
+	insert, _ := s.stmt.Clauses["INSERT"].Expression.(clause.Insert)
+	update, _ := s.stmt.Clauses["UPDATE"].Expression.(clause.Update)
+	remove, _ := s.stmt.Clauses["DELETE"].Expression.(clause.Delete)
+	return strings.Contains(strings.ToUpper(insert.Modifier+update.Modifier+remove.Modifier), word)
+}
+
+// blank returns an empty statement for the same model and table.
+func (s *statement) blank() *gorm.Statement {
+	return &gorm.Statement{
+		DB: s.db, Context: s.stmt.Context, Model: s.stmt.Model, Schema: s.stmt.Schema,
+		Table: s.stmt.Table, TableExpr: s.stmt.TableExpr, Clauses: maps.Clone(s.stmt.Clauses),
+	}
+}
+
+// build returns some SQL with its parameters in the form of the dialect.
+func (s *statement) build(sql string, vars ...any) *gorm.Statement {
+	built := s.blank()
+	clause.Expr{SQL: sql, Vars: vars}.Build(built)
+	return built
+}
+
+// with returns GORM's statement with one clause replaced.
+func (s *statement) with(changed clause.Interface) (*gorm.Statement, error) {
+	names := s.stmt.BuildClauses
+	if s.op == Delete && len(s.set) > 0 { // a soft delete
+		names = s.db.Callback().Update().Clauses
+	}
+	same := s.blank()
+	same.Build(names...)
+	if same.SQL.String() != s.stmt.SQL.String() {
+		return nil, errRaw
+	}
+	built := s.blank()
+	c := built.Clauses[changed.Name()]
+	c.Name = changed.Name()
+	c.Expression = changed
+	built.Clauses[c.Name] = c
+	built.Build(names...)
+	return built, nil
+}
+
+// grouped returns a condition in parentheses, whatever it contains.
+func grouped(where clause.Where) clause.Expression {
+	return clause.Expr{SQL: "(?\n)", Vars: []any{expression{where}}}
+}
+
+// expression hides that an expression is a clause, which GORM would write with its keyword.
+type expression struct{ clause.Expression }
+
+// source returns the tables of the statement.
+func (s *statement) source() any {
+	insert, _ := s.stmt.Clauses["INSERT"].Expression.(clause.Insert)
+	update, _ := s.stmt.Clauses["UPDATE"].Expression.(clause.Update)
+	from, _ := s.stmt.Clauses["FROM"].Expression.(clause.From)
+	switch {
+	case insert.Table.Name != "":
+		return insert.Table
+	case update.Table.Name != "":
+		return update.Table
+	case s.op == Delete && len(s.set) == 0:
+		return expression{from}
+	}
+	return clause.Table{Name: clause.CurrentTable}
+}
+
+var (
+	joins    = regexp.MustCompile(`(?i),|JOIN\b`)
+	keywords = regexp.MustCompile(`(?i)^(ON|USING|(STRAIGHT_)?JOIN|INNER|LEFT|RIGHT|CROSS|NATURAL)$`)
+)
+
+// tables returns the tables of the statement as SQL.
+func (s *statement) tables() string { return s.build("?", s.source()).SQL.String() }
+
+// joined reports whether a statement of MySQL names several tables.
+func (s *statement) joined() bool { return s.mysql() && joins.MatchString(s.tables()) }
+
+// column returns a column of the model's table, qualified if the statement has other tables.
+func (s *statement) column(name string) clause.Column {
+	if s.db.Name() == "postgres" { // for UPDATE … FROM
+		return clause.Column{Table: clause.CurrentTable, Name: name}
+	}
+	if !s.joined() {
+		return clause.Column{Name: name}
+	}
+	return clause.Column{Table: cmp.Or(s.alias(), s.stmt.Schema.Table), Name: name}
+}
+
+// alias returns the alias of the model's table in a join, if it has one.
+func (s *statement) alias() string {
+	table := `(?i)\b` + regexp.QuoteMeta(s.stmt.Schema.Table) + "`?\\s+(?:AS\\s+)?`?(\\w+)"
+	found := regexp.MustCompile(table).FindStringSubmatch(s.tables())
+	if found == nil || keywords.MatchString(found[1]) {
+		return ""
+	}
+	return found[1]
+}

@@ -1,0 +1,125 @@
+package changes
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"gorm.io/gorm"
+	"gorm.io/gorm/callbacks"
+	"gorm.io/gorm/utils"
+)
+
+const errUnreadable = Refusal("a changed row cannot be read as the model; pass the model with " +
+	"its key" + orSkipHooks)
+
+// inspect notes what the application has passed.
+func (s *statement) inspect() {
+	s.models = models(s.stmt)
+	s.asked = s.has("RETURNING")
+	s.passed = make(map[string]reflect.Value, len(s.models))
+	for _, model := range s.models {
+		key, set := s.identity(model)
+		if _, twice := s.passed[key]; twice && s.op == Create {
+			s.passed[key] = reflect.Value{} // either of them may become the row
+		} else if set > 0 {
+			s.passed[key] = model
+			// With a SET clause from the application, GORM ignores the key of the model.
+			s.keyed = len(s.models) == 1 && set == len(s.stmt.Schema.PrimaryFields) && !s.has("SET")
+		}
+	}
+}
+
+// models returns the models of a statement as addressable structs. There are none if the
+// application has passed maps or copies.
+func models(stmt *gorm.Statement) []reflect.Value {
+	found := []reflect.Value{stmt.ReflectValue}
+	if kind := stmt.ReflectValue.Kind(); kind == reflect.Slice || kind == reflect.Array {
+		found = make([]reflect.Value, stmt.ReflectValue.Len())
+		for i := range found {
+			found[i] = reflect.Indirect(stmt.ReflectValue.Index(i))
+		}
+	}
+	for _, m := range found {
+		if !m.IsValid() || m.Type() != stmt.Schema.ModelType || !m.CanAddr() {
+			return nil
+		}
+	}
+	return found
+}
+
+// identity returns the primary key of a model as a string, and how many of its fields are set.
+func (s *statement) identity(model reflect.Value) (key string, set int) {
+	var values []any
+	for _, field := range s.stmt.Schema.PrimaryFields {
+		value, zero := field.ValueOf(s.stmt.Context, model)
+		values = append(values, value)
+		if !zero {
+			set++
+		}
+	}
+	return keyOf(values), set
+}
+
+// keyOf returns the values of a key as one string. GORM's own separator is common in values.
+func keyOf(values []any) string {
+	parts := make([]string, len(values))
+	for i, value := range values {
+		parts[i] = utils.ToStringKey(value)
+	}
+	return strings.Join(parts, "\x00")
+}
+
+// decoded is a row of the table as a model.
+type decoded struct {
+	key   string
+	model reflect.Value
+}
+
+// decode lets GORM read rows into new models.
+func (s *statement) decode(found *table) ([]decoded, error) {
+	rows, err := s.replay(found)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	all := reflect.New(reflect.SliceOf(s.stmt.Schema.ModelType))
+	if rows.Next() {
+		if err := s.session().ScanRows(rows, all.Interface()); err != nil {
+			return nil, fmt.Errorf("%w: %w", errUnreadable, err)
+		}
+	}
+	result := make([]decoded, all.Elem().Len())
+	for i := range result {
+		result[i].model = all.Elem().Index(i)
+		result[i].key, _ = s.identity(result[i].model)
+	}
+	return result, rows.Err()
+}
+
+// addRow notes a change of a row. The receiver is the application's model if that has the key of
+// the row, and otherwise the row itself.
+func (s *statement) addRow(row decoded, model reflect.Value, op Op) error {
+	if s.hasKey(model, row.key) {
+		s.add(model, op)
+		return nil
+	}
+	if hook, ok := row.model.Addr().Interface().(callbacks.AfterFindInterface); ok {
+		if err := hook.AfterFind(s.session()); err != nil {
+			return fmt.Errorf("%w: AfterFind: %w", errUnreadable, err)
+		}
+	}
+	s.add(row.model, op)
+	return nil
+}
+
+// hasKey reports whether there is a model and it has this key. GORM may have given it another.
+func (s *statement) hasKey(model reflect.Value, key string) bool {
+	if !model.IsValid() {
+		return false
+	}
+	own, _ := s.identity(model)
+	return own == key
+}
+
+func (s *statement) session() *gorm.DB { return s.db.Session(&gorm.Session{NewDB: true}) }

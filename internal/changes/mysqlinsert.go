@@ -1,0 +1,248 @@
+package changes
+
+import (
+	"database/sql"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"gorm.io/gorm/clause"
+)
+
+const (
+	errNoModel = Refusal("the server cannot return the rows of a create from a map or a copy, " +
+		"which includes Set(…).Create and clause.Association with Set; pass a pointer to the model")
+	errAmbiguous = Refusal("the server does not report which rows of this batch are new; write " +
+		"one model at a time, or give every model its key")
+)
+
+// conflict is a row of an INSERT that has found an existing row.
+type conflict struct {
+	sameKey bool   // the existing row has the key that was to be inserted
+	key     string // of the existing row, as from keyLiteral
+}
+
+// batch is an INSERT of a server that cannot return the rows.
+type batch struct {
+	*statement
+	keys [][]any // what identifies each row; nil if the server generates it
+	// Rows with equal keys form a group, named after its first row. Rows without one are group -1.
+	groups    []int
+	conflicts map[int][]conflict // by group
+	// The server has generated the ids first, first+step, and so on.
+	first, step int64
+}
+
+// marked adds an assignment that changes nothing, and evaluates mark for each existing row.
+func (s *statement) marked(set clause.Set, mark clause.Expr) clause.Set {
+	column := clause.Column{Name: slices.Concat(
+		s.stmt.Schema.PrimaryFieldDBNames, s.stmt.Schema.DBNames,
+	)[0]}
+	same := clause.Expr{SQL: "IF(LENGTH(?),?,?)", Vars: []any{mark, column, column}}
+	return append(slices.Clip(set), clause.Assignment{Column: column, Value: same})
+}
+
+// insertMarked runs an INSERT of a server that cannot return the rows. ON DUPLICATE KEY UPDATE
+// lists its conflicts in a session variable, and the other rows are new.
+func (s *statement) insertMarked() (result sql.Result, err error) {
+	if len(s.models) == 0 {
+		return nil, errNoModel
+	}
+	if len(s.models) > 1 && s.modified("IGNORE") {
+		return nil, errIgnore
+	}
+	b := &batch{statement: s, conflicts: map[int][]conflict{}, step: 1}
+	mark := b.group()
+	if s.has("ON CONFLICT") {
+		result, err = b.upsert(mark)
+	} else {
+		result, err = s.ConnPool.ExecContext(s.stmt.Context, s.stmt.SQL.String(), s.stmt.Vars...)
+	}
+	if err == nil {
+		b.first, _ = result.LastInsertId()
+		s.after = b.note
+	}
+	return result, err
+}
+
+// group divides the rows into groups, and returns the expression that describes a conflict.
+func (b *batch) group() clause.Expr {
+	names := b.stmt.Schema.PrimaryFieldDBNames
+	literal := b.keyLiteral()
+	same := clause.Expr{SQL: "1"}
+	for _, name := range names {
+		column := clause.Column{Name: name}
+		same = clause.Expr{SQL: "? AND ?<=>VALUES(?)", Vars: []any{same, column, column}}
+	}
+	if len(names) == 0 { // all values identify the row
+		values, _ := b.stmt.Clauses["VALUES"].Expression.(clause.Values)
+		for _, column := range values.Columns {
+			names = append(names, column.Name)
+		}
+		literal = clause.Expr{SQL: "'()'"}
+	}
+	b.keys = b.inserted(names)
+	var cases []any
+	first := map[string]int{}
+	for i, key := range b.keys {
+		group := -1
+		if key != nil {
+			id := keyOf(key)
+			if _, seen := first[id]; !seen {
+				first[id] = i
+				cases = append(cases, b.when(names, i))
+			}
+			group = first[id]
+		}
+		b.groups = append(b.groups, group)
+	}
+	group := clause.Expr{SQL: strconv.Itoa(b.groups[0])}
+	if slices.Min(b.groups) != slices.Max(b.groups) {
+		group.SQL = "CASE" + strings.Repeat(" ?", len(cases)) + " ELSE -1 END"
+		group.Vars = cases
+	}
+	return clause.Expr{
+		SQL:  "@outbox_found:=CONCAT(@outbox_found,?,'/',?,'/',?,';')",
+		Vars: []any{group, same, literal},
+	}
+}
+
+// when returns the branch of a CASE that recognizes the key of a row.
+func (b *batch) when(names []string, row int) clause.Expr {
+	equal := strings.Repeat(" AND VALUES(?)<=>?", len(names))
+	e := clause.Expr{SQL: "WHEN 1" + equal + " THEN " + strconv.Itoa(row)}
+	for i, name := range names {
+		e.Vars = append(e.Vars, clause.Column{Name: name}, b.keys[row][i])
+	}
+	return e
+}
+
+// upsert runs the statement with the mark, and reads the conflicts.
+func (b *batch) upsert(mark clause.Expr) (sql.Result, error) {
+	on := b.onConflict()
+	on.DoUpdates = b.marked(on.DoUpdates, mark)
+	q, err := b.with(on)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := b.exec(b.build("SET @outbox_found=''")); err != nil {
+		return nil, err
+	}
+	result, err := b.exec(q)
+	if err != nil {
+		return nil, err
+	}
+	var list string
+	row := b.QueryRowContext(b.stmt.Context, "SELECT @outbox_found,@@auto_increment_increment")
+	if err := row.Scan(&list, &b.step); err != nil {
+		return nil, err
+	}
+	for entry := range strings.SplitSeq(list, ";") {
+		if parts := strings.Split(entry, "/"); len(parts) == 3 {
+			group, _ := strconv.Atoi(parts[0])
+			b.conflicts[group] = append(b.conflicts[group], conflict{parts[1] == "1", parts[2]})
+		}
+	}
+	return result, nil
+}
+
+// note notes the rows. In each group, the conflicts are taken to be the last rows.
+func (b *batch) note() error {
+	created := map[int]int{} // how many rows of each group are new
+	for _, group := range b.groups {
+		created[group]++
+	}
+	total := len(b.groups)
+	for group, found := range b.conflicts {
+		created[group] -= len(found)
+		total -= len(found)
+		if created[group] < 0 {
+			return errAmbiguous
+		}
+	}
+	if b.db.RowsAffected < int64(total) {
+		if b.modified("IGNORE") {
+			return nil
+		}
+		return errCount
+	}
+	seen := map[int]int{}
+	for i, group := range b.groups {
+		nth := seen[group]
+		seen[group]++
+		var err error
+		if nth < created[group] {
+			err = b.noteCreated(i, nth)
+		} else if len(b.set) > 0 {
+			err = b.noteUpdated(i, b.conflicts[group][nth-created[group]])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteCreated notes the nth new row of a group. After a conflict with another unique key, the model
+// at this position may not be the new one, and GORM gives generated ids to the wrong models.
+func (b *batch) noteCreated(i, nth int) error {
+	model := b.models[i]
+	otherKey := func(c conflict) bool { return !c.sameKey }
+	certain := !slices.ContainsFunc(b.conflicts[b.groups[i]], otherKey)
+	auto := b.stmt.Schema.PrioritizedPrimaryField
+	generated := b.keys[i] == nil && auto != nil && auto.AutoIncrement && b.first > 0
+	if generated && certain { // unless the id was omitted, and the model has kept another
+		key, _ := b.identity(model)
+		_, kept := b.passed[key]
+		certain = !kept
+	}
+	switch {
+	case certain:
+		b.add(model, Create)
+		return nil
+	case generated && !b.overtaken():
+		id := clause.Eq{Column: b.column(auto.DBName), Value: b.first + int64(nth)*b.step}
+		return b.noteFound(id, reflect.Value{}, Create)
+	case b.keys[i] != nil:
+		key := []any{b.list(b.stmt.Schema.PrimaryFieldDBNames), b.keys[i]}
+		return b.noteFound(clause.Expr{SQL: "(?)=?", Vars: key}, reflect.Value{}, Create)
+	}
+	return errAmbiguous
+}
+
+// overtaken reports whether a row has an id of its own above the first generated one. The generated
+// ids are then not consecutive.
+func (b *batch) overtaken() bool {
+	auto := b.stmt.Schema.PrioritizedPrimaryField.DBName
+	return slices.ContainsFunc(b.inserted([]string{auto}), func(id []any) bool {
+		n, _ := strconv.ParseInt(keyOf(id), 10, 64)
+		return n >= b.first
+	})
+}
+
+// noteUpdated notes a row that a conflict has updated.
+func (b *batch) noteUpdated(i int, c conflict) error {
+	if c.sameKey {
+		b.add(b.models[i], Update)
+		return nil
+	}
+	var model reflect.Value
+	if len(b.models) == 1 { // GORM may have given it the id of the row
+		model = b.models[0]
+	}
+	return b.noteFound(b.withKeys([]string{c.key}), model, Update)
+}
+
+// noteFound reads one row and notes it.
+func (b *batch) noteFound(where clause.Expression, model reflect.Value, op Op) error {
+	found, err := b.find(where, 1)
+	if err != nil {
+		return err
+	}
+	rows, err := b.decode(found)
+	if err != nil {
+		return err
+	}
+	return b.addRow(rows[0], model, op)
+}
