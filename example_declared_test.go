@@ -6,7 +6,36 @@ import (
 	"slices"
 
 	"github.com/gorm-outbox/outbox"
+	"gorm.io/gorm"
 )
+
+// Account enqueues a message in a hook. The payload has only what the message needs.
+type Account struct {
+	ID           int64
+	Email        string
+	PasswordHash string
+}
+
+func (a *Account) AfterCreate(tx *gorm.DB) error {
+	_, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "email", Type: "welcome", Recipient: a.Email, Payload: map[string]any{"id": a.ID},
+	})
+	return err
+}
+
+// A hook of a model runs in the transaction in which GORM writes the model.
+func ExampleEnqueue_hook() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.AutoMigrate(&Account{})
+
+	_ = db.Create(&Account{Email: "ana@example.com"})
+
+	records, _ := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
+	fmt.Println(records[0].Type, records[0].Recipient, records[0].Payload)
+	// Output: welcome ana@example.com {"id":1}
+}
 
 // Invoice declares its messages: an event when it is new, and a mail when it is paid.
 type Invoice struct {
@@ -18,12 +47,13 @@ type Invoice struct {
 func (i *Invoice) OutboxMessages(
 	_ context.Context, change outbox.Change,
 ) ([]outbox.Message, error) {
+	payload := map[string]any{"invoice": i.ID}
 	switch {
 	case change.Op == outbox.OpCreate:
-		return []outbox.Message{{Topic: "events", Type: "invoice.created", Payload: i}}, nil
+		return []outbox.Message{{Topic: "events", Type: "invoice.created", Payload: payload}}, nil
 	case slices.Contains(change.Columns, "paid") && i.Paid:
 		return []outbox.Message{{
-			Topic: "email", Type: "receipt", Recipient: i.Customer, Payload: i,
+			Topic: "email", Type: "receipt", Recipient: i.Customer, Payload: payload,
 			IdempotencyKey: fmt.Sprintf("receipt:%d", i.ID),
 		}}, nil
 	}

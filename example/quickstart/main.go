@@ -32,7 +32,8 @@ func main() {
 			return err
 		}
 		_, err := outbox.Enqueue(tx, outbox.Message{
-			Topic: "email", Type: "order_confirmation", Recipient: order.Email, Payload: order,
+			Topic: "email", Type: "order_confirmation", Recipient: order.Email,
+			Payload: map[string]any{"order": order.ID},
 		})
 		return err
 	}))

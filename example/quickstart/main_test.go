@@ -3,6 +3,6 @@ package main
 func Example() {
 	main()
 	// Output:
-	// to ada@example.com: order_confirmation {"ID":1,"Email":"ada@example.com"}
+	// to ada@example.com: order_confirmation {"order":1}
 	// sent: 1
 }
