@@ -15,7 +15,7 @@ func Example() {
 	tel, err := oteloutbox.New(oteloutbox.Options{}) // the global providers
 	check(err)
 	check(db.Use(outbox.Plugin{Instrument: tel})) // traces and metrics of this process
-	check(tel.Backlog(db))                        // only where processors run: backlog metrics
+	check(tel.Backlog(db))                        // backlog metrics: in workers, and in one other process
 }
 
 // Quiet drops the spans of polling if GORM is traced too. Handler adds the ids of the trace and the

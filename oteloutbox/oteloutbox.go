@@ -3,7 +3,7 @@
 //
 //	tel, err := oteloutbox.New(oteloutbox.Options{}) // the global providers
 //	err = db.Use(outbox.Plugin{Instrument: tel})     // traces and metrics of this process
-//	err = tel.Backlog(db)                            // only where processors run: backlog metrics
+//	err = tel.Backlog(db)                            // in workers, and in one other process
 //
 // # Private data
 //

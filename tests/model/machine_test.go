@@ -345,6 +345,7 @@ func (m *machine) look(t *rapid.T) {
 		s.HeldUntil = nil
 		require.LessOrEqual(t, s.Failing, s.Retrying+s.Processing+s.LeaseExpired)
 		s.Failing, s.OldestFailing, s.FailingCategory, s.FailingCode = 0, 0, "", "" // by the contract
+		s.Unserved, s.LastServedAt = false, nil                                     // by the contract, too
 		got[s.Topic] = s
 	}
 	require.Equal(t, want, got)
