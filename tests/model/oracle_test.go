@@ -397,7 +397,7 @@ func (m *model) report(selects func(*modelRecord) bool, p outbox.DeliveryReport)
 			continue
 		}
 		found = true
-		if !r.reportedAt.After(p.At) {
+		if r.reportedAt.Before(p.At) || r.reportedAt.Equal(p.At) && p.Status != outbox.ReportDelivered {
 			r.reported, r.reportedCode, r.reportedAt = string(p.Status), p.Code, p.At
 		}
 	}
