@@ -1,7 +1,11 @@
 #!/bin/sh
-# server-binaries.sh PRODUCT VERSION: prints the directory with the programs of a database server, for
-# OUTBOX_PG_BIN, OUTBOX_MYSQL_BIN or OUTBOX_MARIADB_BIN. Products are postgres, mysql and mariadb.
-# It installs them beside those of the system, from conda-forge or, for MariaDB, from Debian.
+# server-binaries.sh PRODUCT [VERSION]: unpacks a program that the tests run into the cache folder,
+# and prints the directory of its executables. It needs no root, installs no system package and
+# starts no service.
+#
+# Products: postgres, mysql, mariadb, rabbitmq, postfix, promtool, chromium. Without a version they
+# come from apt's packages for this system, or else from conda-forge. A version of postgres or mysql
+# comes from conda-forge, and mariadb 11.8 from Debian.
 set -eu
 
 say() { echo "server-binaries: $*" >&2; }
@@ -10,76 +14,153 @@ die() {
 	exit 1
 }
 
-[ $# = 2 ] || die "usage: scripts/server-binaries.sh postgres|mysql|mariadb VERSION"
-product=$1 version=$2
+[ $# = 1 ] || [ $# = 2 ] || die "usage: scripts/server-binaries.sh PRODUCT [VERSION]"
+product=$1 version=${2-}
 
-# The servers of root run as another user, who cannot read the home directory of root.
-if [ "$(id -u)" = 0 ]; then
-	cache=/var/cache/outbox-servers
-else
-	cache=$HOME/.cache/outbox-servers
-fi
-home=$cache/$product-$version
+# The same folder as in internal/testbin. Servers started by root run as another user, who cannot
+# read root's home directory.
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/outbox-servers
+[ "$(id -u)" != 0 ] || cache=/var/cache/outbox-servers
+cache=${OUTBOX_CACHE:-$cache}
+home=$cache/$product${version:+-$version}
+tree=$home/tree apt=$home/apt
 
-# from_conda PACKAGE: installs a package of conda-forge with what it needs.
+has_apt() { command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null; }
+
+# from_conda PACKAGE: unpacks a package of conda-forge with its dependencies.
 from_conda() {
-	for conda in micromamba mamba conda; do
-		command -v "$conda" >/dev/null && break
-		conda=
-	done
-	[ -n "$conda" ] || die "$product $version needs micromamba, mamba or conda on PATH"
-	"$conda" create -y -q -p "$home" --override-channels -c conda-forge "$1=$version" >&2 ||
-		die "conda-forge has no $1 $version for this system"
+	conda=$(command -v micromamba || command -v mamba || command -v conda) ||
+		die "$product $version needs micromamba, mamba or conda on PATH"
+	rm -rf "$home"
+	CONDA_PKGS_DIRS=$cache/conda CONDA_REGISTER_ENVS=false XDG_CACHE_HOME=$cache/conda \
+		"$conda" create -y -q -p "$home" --override-channels -c conda-forge "$1" >&2 ||
+		die "conda-forge has no $1 for this system"
 }
 
-# from_debian SUITE: unpacks the server of a Debian release beside that of the system, with its
-# libraries and a script that starts it with them.
-from_debian() {
-	command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null ||
-		die "$product $version comes from Debian's packages: run this on Debian or Ubuntu"
-	tree=$home/tree apt=$home/apt keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-	mkdir -p "$tree" "$apt/lists/partial" "$apt/archives/partial" "$apt/parts"
-	: >"$apt/status"
-	mirror=$(grep -rhoE 'https?://[^ ]+/debian/?( |$)' /etc/apt/sources.list /etc/apt/sources.list.d \
-		2>/dev/null | head -n 1)
-	echo "deb [signed-by=$keyring] ${mirror:-http://deb.debian.org/debian} $1 main" >"$apt/sources"
-	set -- -o Dir::Etc::SourceList="$apt/sources" -o Dir::Etc::SourceParts="$apt/parts" \
-		-o Dir::State="$apt" -o Dir::State::status="$apt/status" -o Dir::Cache="$apt" \
-		-o APT::Sandbox::User=root -o APT::Install-Recommends=false
-	{ apt-get "$@" -qq update && apt-get "$@" -qq -y --download-only install mariadb-server-core; } >&2 ||
-		die "Debian's packages of $product $version cannot be had"
+# from_apt PACKAGE... [OPTION]...: unpacks what apt would install, using package lists of its own.
+from_apt() {
+	has_apt || die "$product $version comes from apt's packages, and this system has no apt"
+	mkdir -p "$tree" "$home/bin" "$apt/lists/partial" "$apt/archives/partial"
+	options="-qq -o Dir::State::Lists=$apt/lists -o Dir::Cache=$apt -o Debug::NoLocking=1
+		-o APT::Sandbox::User=root -o APT::Install-Recommends=false ${apt_options-}"
+	# shellcheck disable=SC2086 # one word per option
+	{ apt-get $options update && apt-get $options -y --download-only --reinstall install "$@"; } >&2 ||
+		die "apt cannot download $*"
 	for package in "$apt"/archives/*.deb; do
 		dpkg-deb -x "$package" "$tree"
 	done
-	mkdir -p "$home/bin"
-	libraries=$(dirname "$(find "$tree" -name 'libc.so.6' | head -n 1)")
-	cat >"$home/bin/mariadbd" <<-END
-		#!/bin/sh
-		exec "$(find "$tree" -name 'ld-linux*' | head -n 1)" --library-path "$libraries" \\
-			"$tree/usr/sbin/mariadbd" "\$@" --lc-messages-dir="$tree/usr/share/mariadb" \\
-			--character-sets-dir="$tree/usr/share/mariadb/charsets" --plugin-dir="$tree/usr/lib/mysql/plugin"
-	END
-	chmod +x "$home/bin/mariadbd"
+	rm -rf "$apt"
+	libraries=$(find "$tree/lib" "$tree/usr/lib" -maxdepth 2 \
+		\( -name '*-linux-gnu*' -o -name postfix -o -name pulseaudio \) -type d 2>/dev/null |
+		paste -s -d : -)
+}
+
+# wrap PROGRAM [VARIABLE=VALUE]...: adds a script to bin that runs an unpacked program with the
+# unpacked libraries.
+wrap() {
+	program=$1
+	shift
+	[ -x "$program" ] || die "the packages of $product have no ${program#"$tree"}"
+	printf '#!/bin/sh\nexec env LD_LIBRARY_PATH="%s" %s "%s" "$@" %s\n' \
+		"$libraries" "$*" "$program" "${arguments-}" >"$home/bin/${program##*/}"
+	chmod +x "$home/bin/${program##*/}"
+}
+
+postgres() {
+	if [ -n "$version" ] || ! has_apt; then
+		from_conda "postgresql${version:+=$version}"
+		return
+	fi
+	from_apt postgresql
+	for program in "$tree"/usr/lib/postgresql/*/bin/*; do
+		wrap "$program"
+	done
+}
+
+# Debian has no MySQL.
+mysql() { from_conda "mysql-server=${version:-8.4}"; }
+
+mariadb() {
+	if [ "$version" = 11.8 ]; then
+		debian_release trixie
+	fi
+	from_apt mariadb-server-core
+	share=$(dirname "$(find "$tree/usr/share" -type d -name english | head -n 1)")
+	arguments="--lc-messages-dir='$share' --character-sets-dir='$share/charsets'"
+	arguments="$arguments --plugin-dir='$tree/usr/lib/mysql/plugin'"
+	wrap "$tree/usr/sbin/mariadbd"
+	if [ "$version" = 11.8 ]; then # another release's C library needs its own loader
+		loader=$(find "$tree" -name 'ld-linux*' | head -n 1)
+		printf '#!/bin/sh\nexec "%s" --library-path "%s" "%s" "$@" %s\n' \
+			"$loader" "$libraries" "$tree/usr/sbin/mariadbd" "$arguments" >"$home/bin/mariadbd"
+	fi
+	"$home/bin/mariadbd" --no-defaults --version | grep -qF " $version" ||
+		die "no package of MariaDB $version runs on this system"
+}
+
+# debian_release SUITE: makes from_apt use that release of Debian, with all dependencies.
+debian_release() {
+	mkdir -p "$apt/parts"
+	: >"$apt/status"
+	mirror=$(grep -rhoE 'https?://[^ ]+/debian/?( |$)' /etc/apt/sources.list /etc/apt/sources.list.d \
+		2>/dev/null | head -n 1)
+	echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]" \
+		"${mirror:-http://deb.debian.org/debian} $1 main" >"$apt/sources"
+	apt_options="-o Dir::Etc::SourceList=$apt/sources -o Dir::Etc::SourceParts=$apt/parts
+		-o Dir::State=$apt -o Dir::State::status=$apt/status"
+}
+
+rabbitmq() {
+	from_apt rabbitmq-server
+	erlang=$tree/usr/lib/erlang
+	if [ -f "$erlang/bin/erl" ]; then # Erlang is not installed
+		sed -i "s#/usr/lib/erlang#$erlang#" "$erlang/bin/erl"
+		ln -s "$erlang"/erts-*/bin/epmd "$home/bin"
+	fi
+	for program in rabbitmq-server rabbitmqctl; do
+		wrap "$tree"/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/$program "PATH='$erlang/bin':\"\$PATH\""
+	done
+}
+
+# The test starts the master process itself, under fakeroot unless it runs as root.
+postfix() {
+	from_apt postfix fakeroot libfakeroot
+	for program in "$tree"/usr/lib/postfix/sbin/*; do
+		[ ! -x "$program" ] || wrap "$program"
+	done
+	printf '#!/bin/sh\nexec "%s" --lib "%s" --faked "%s" -- "$@"\n' "$tree/usr/bin/fakeroot-sysv" \
+		"$(find "$tree" -name libfakeroot-sysv.so | head -n 1)" "$tree/usr/bin/faked-sysv" >"$home/bin/fakeroot"
+	chmod +x "$home/bin/fakeroot"
+}
+
+promtool() {
+	if ! has_apt; then
+		from_conda prometheus
+		return
+	fi
+	from_apt prometheus
+	find "$tree" -type f -size +1M ! -name promtool ! -name '*.so*' -delete # the server and its UI
+	wrap "$tree/usr/bin/promtool"
+}
+
+chromium() {
+	from_apt chromium-headless-shell fonts-dejavu-core
+	echo "<fontconfig><dir>$tree/usr/share/fonts</dir><include ignore_missing='yes'>/etc/fonts/fonts.conf</include></fontconfig>" \
+		>"$home/fonts.conf"
+	wrap "$tree/usr/lib/chromium/chromium-headless-shell" "FONTCONFIG_FILE='$home/fonts.conf'"
 }
 
 if [ ! -e "$home/complete" ]; then
-	say "installing $product $version"
+	case $product in
+	postgres | mysql | mariadb | rabbitmq | postfix | promtool | chromium) ;;
+	*) die "unknown product $product" ;;
+	esac
+	say "unpacking $product${version:+ $version} into $home"
 	rm -rf "$home"
 	umask 022
 	mkdir -p "$cache"
-	case $product-$version in
-	postgres-*) from_conda postgresql ;;
-	mysql-*) from_conda mysql-server ;;
-	mariadb-11.8) from_debian trixie ;;
-	mariadb-*)
-		installed=$(command -v mariadbd || echo /usr/sbin/mariadbd)
-		"$installed" --no-defaults --version 2>/dev/null | grep -qF " $version." ||
-			die "no package of MariaDB $version runs beside that of the system"
-		mkdir -p "$home/bin"
-		ln -s "$installed" "$home/bin/mariadbd"
-		;;
-	*) die "$product is not one of postgres, mysql and mariadb" ;;
-	esac
+	trap '[ -e "$home/complete" ] || rm -rf "$home"' EXIT
+	"$product"
 	chmod -R a+rX "$home"
 	touch "$home/complete"
 fi

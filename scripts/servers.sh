@@ -2,19 +2,19 @@
 # servers.sh [SERVER]...: runs the tests that depend on the database server on each one, and prints a
 # table of the results. A server is a product with its version, such as postgres-13, mysql-8.4 or
 # mariadb-11.8, or a cluster of two nodes: galera or group-replication. scripts/server-binaries.sh
-# installs them. What cannot be had is named as not run. It fails if any test does.
+# installs them. It fails if a test fails or a server cannot be had.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
 [ $# -gt 0 ] || set -- postgres-13 postgres-15 postgres-18 mysql-8.0.20 mysql-8.4 mysql-9.6 \
-	mariadb-10.6 mariadb-10.11 mariadb-11.8 galera group-replication
+	mariadb-10.11 mariadb-11.8 galera group-replication
 
 # Everything that the planner, the catalog or the dialect can change: the contract, every protocol,
 # claims and their plans, schema and migrations, isolation levels, failover.
 postgres='TestContract|TestC07|TestC10_TheClaimRule|TestC20|TestC30|TestPlans|TestSchema|TestIsolation'
 postgres="$postgres|TestWorkersUnder|TestWakeUp|TestClaims"
 postgres="$postgres|TestAClaimNeeds|TestAClaimUnder|TestTheStatements|TestSecurity_Roles"
-postgres="$postgres|TestABurstIsNot|TestEachOutcomeOfABatch"
+postgres="$postgres|TestEveryClaim|TestABurstIsNot|TestEachOutcomeOfABatch"
 
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
@@ -24,8 +24,12 @@ chmod a+rx "$out" # nodes of a cluster run as another user
 on_postgres=$(for main in tests/*/main_test.go; do
 	grep -qE "^func ($postgres)" "${main%/*}"/*_test.go && basename "${main%/*}"
 done)
-for package in $on_postgres contract/mysql contract/mariadb mysql failover cluster; do
-	(cd tests && GOWORK=off go test -c -ldflags='-s -w' -tags cluster \
+packages=$on_postgres
+for server; do
+	case $server in postgres-*) ;; *) packages="$on_postgres contract/mysql contract/mariadb mysql failover cluster" ;; esac
+done
+for package in $packages; do
+	(cd tests && CGO_ENABLED=0 go test -vet=off -c -ldflags='-s -w' -tags cluster \
 		-o "$out/$(echo "$package" | tr / -).test" "./$package") || exit 1
 done
 
@@ -82,6 +86,7 @@ report() {
 	passed=$(grep -c -- '--- PASS' "$log") failed=$(grep -c -- '--- FAIL' "$log")
 	if grep -q '^NOT RUN' "$log"; then
 		result="not run: $(sed -n 's/^NOT RUN: //p' "$log")"
+		touch "$out/failed"
 	elif grep -q '^FAILED' "$log" || [ "$passed" = 0 ]; then
 		result="FAILED: $failed of $((passed + failed)) tests"
 		touch "$out/failed"

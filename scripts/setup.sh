@@ -1,172 +1,130 @@
 #!/bin/sh
-# setup.sh: installs what the tests need besides Go and the machine lacks: make, a C compiler (for
-# the race detector), the binaries of PostgreSQL, MariaDB, RabbitMQ and Postfix, promtool, and a
-# browser. It uses the package manager of the system.
+# setup.sh: gets what `make test-all` needs and the machine lacks. It unpacks programs into the cache
+# folder where it can. For the rest it lists the system packages and asks before it installs them,
+# unless CI or YES=1 is set. It removes no package, and starts or enables no service.
+#
+# setup.sh -find [PRODUCT]...: prints where each product is, unpacking it if necessary. It never
+# installs a system package: it fails and prints the command that does.
 set -eu
 cd "$(dirname "$0")/.."
 
-say() { echo "setup: $*"; }
+all="compiler postgres mariadb mysql rabbitmq postfix promtool chromium axe"
+
+say() { echo "setup: $*" >&2; }
 die() {
-	echo "setup: $*" >&2
+	say "$*"
 	exit 1
 }
 
-tmp=$(mktemp -d)
-trap 'rm -rf "$tmp"' EXIT
-: >"$tmp/why" # output of the last failed check
-
-has_make() { command -v make >/dev/null; }
-has_compiler() {
-	printf '#include <stdlib.h>\nint main(void) { return 0; }\n' |
-		$(go env CC) -x c - -o "$tmp/a.out" 2>"$tmp/why"
-}
-has_postgres() { pg_bin=$("$tmp/pgbin" 2>"$tmp/why"); }
-has_mariadb() { mariadb=$("$tmp/mysqlbin" mariadb 2>"$tmp/why"); }
-has_mysql() { mysql=$("$tmp/mysqlbin" mysql 2>"$tmp/why"); }
-# The same directories as findRabbitMQ in transports/amqp/broker_test.go.
-has_rabbitmq() {
-	for rabbitmq in /usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin /usr/lib/rabbitmq/bin \
-		/opt/homebrew/sbin /usr/local/sbin; do
-		[ ! -x "$rabbitmq/rabbitmq-server" ] || return 0
-	done
-	rabbitmq=$(command -v rabbitmq-server) && return
-	echo "rabbitmq-server not found" >"$tmp/why"
-	return 1
-}
-# The same program as in transports/email/smtp/postfix_test.go.
-has_postfix() {
-	postfix=$(command -v postfix) && return
-	postfix=/usr/sbin/postfix
-	[ ! -x "$postfix" ] || return 0
-	echo "postfix not found" >"$tmp/why"
-	return 1
-}
-has_promtool() {
-	promtool=$(command -v promtool) && return
-	echo "promtool not found" >"$tmp/why"
-	return 1
-}
-# The same programs as in tests/internal/browser/browser.go.
-has_browser() {
-	for browser in chromium-headless-shell chromium chromium-browser google-chrome \
-		google-chrome-stable /Applications/Chromium.app/Contents/MacOS/Chromium \
-		"/Applications/Google Chrome.app/Contents/MacOS/Google Chrome"; do
-		browser=$(command -v "$browser") && return
-	done
-	echo "neither Chromium nor Chrome found" >"$tmp/why"
-	return 1
+# find_product PRODUCT: prints where the tests find it.
+find_product() {
+	case $1 in
+	compiler)
+		compiler=$(go env CC)
+		printf '#include <stdlib.h>\nint main(void) { return 0; }\n' |
+			$compiler -x c - -o /dev/null && echo "$compiler"
+		;;
+	axe) CGO_ENABLED=0 go run ./tests/internal/browser/fetchaxe ;;
+	*) CGO_ENABLED=0 go run ./tests/internal/findbin "$1" ;;
+	esac
 }
 
-# package_of WHAT: prints the names of its packages for the package manager.
-package_of() {
+# get PRODUCT: is find_product, after unpacking what is missing.
+get() {
+	find_product "$1" 2>/dev/null && return
+	case $1 in
+	compiler | axe) return 1 ;;
+	postgres) [ -n "${OUTBOX_PG_BIN-}" ] || scripts/server-binaries.sh postgres >/dev/null || return 1 ;;
+	mysql) scripts/server-binaries.sh mysql 8.4 >/dev/null || return 1 ;;
+	*) scripts/server-binaries.sh "$1" >/dev/null || return 1 ;;
+	esac
+	find_product "$1"
+}
+
+manager=
+for candidate in apt-get dnf apk pacman brew; do
+	command -v "$candidate" >/dev/null && manager=$candidate && break
+done
+
+# packages_of PRODUCT: prints its system packages, or fails with other advice. apt would start the
+# services that it installs, so servers never come from it. The other package managers start none.
+packages_of() {
 	case "$manager:$1" in
+	*:mysql) die "MySQL is missing: put micromamba, mamba or conda on PATH, or set OUTBOX_MYSQL_BIN" ;;
+	*:axe) die "axe-core could not be downloaded: set OUTBOX_AXE to a copy of its package" ;;
 	apt-get:compiler) echo gcc libc6-dev ;;
 	dnf:compiler) echo gcc glibc-devel ;;
 	apk:compiler) echo gcc musl-dev ;;
 	pacman:compiler) echo gcc ;;
-	brew:compiler) die "macOS has its own C compiler: run xcode-select --install" ;;
-	apt-get:postgres | apk:postgres | pacman:postgres) echo postgresql ;;
+	brew:compiler) die "the C compiler is missing: run xcode-select --install" ;;
+	apt-get:chromium) die "no browser could be unpacked: install Chromium or Google Chrome" ;;
+	apt-get:*) die "$1 could not be unpacked: see above, or run sudo apt-get install $(debian_package "$1")" ;;
+	:* | brew:postfix) die "$1 is missing, and this script knows no package of it for this system" ;;
 	dnf:postgres) echo postgresql-server ;;
 	brew:postgres) echo postgresql@17 ;;
-	apt-get:mariadb | dnf:mariadb) echo mariadb-server ;;
-	*:mariadb) echo mariadb ;;
-	apt-get:rabbitmq | dnf:rabbitmq | apk:rabbitmq) echo rabbitmq-server ;;
-	*:rabbitmq) echo rabbitmq ;;
-	apt-get:browser) echo chromium-headless-shell ;; # Debian; Ubuntu has Chromium only as a snap
-	brew:browser) echo google-chrome ;;
-	*:browser) echo chromium ;;
-	*:postfix) echo postfix ;;
+	*:postgres) echo postgresql ;;
+	dnf:mariadb) echo mariadb-server ;;
+	dnf:rabbitmq | apk:rabbitmq) echo rabbitmq-server ;;
+	brew:chromium) echo google-chrome ;;
+	*:postfix) echo postfix fakeroot ;;
 	dnf:promtool) echo golang-github-prometheus ;;
 	*:promtool) echo prometheus ;;
-	*:make) echo make ;;
+	*) echo "$1" ;;
 	esac
 }
 
-# privileged COMMAND...: runs the command as root, with sudo if necessary.
-privileged() {
-	if [ "$(id -u)" = 0 ]; then
-		"$@"
-	elif command -v sudo >/dev/null; then
-		sudo "$@"
-	else
-		die "installing $packages needs root or sudo: run scripts/setup.sh as root"
-	fi
-}
-
-# install WHAT: installs its packages.
-install() {
-	manager=
-	for m in apt-get dnf apk pacman brew; do
-		if command -v "$m" >/dev/null; then
-			manager=$m
-			break
-		fi
-	done
-	[ -n "$manager" ] ||
-		die "$1 is missing, and none of apt-get, dnf, apk, pacman, brew is available: install it"
-	packages=$(package_of "$1")
-	say "$1 is missing: installing $packages with $manager"
+debian_package() {
 	case $1 in
-	postgres | mariadb | rabbitmq | postfix | promtool)
-		say "the package may start a server; no test uses that server"
-		;;
+	postgres) echo postgresql ;;
+	mariadb) echo mariadb-server-core ;;
+	rabbitmq) echo rabbitmq-server ;;
+	promtool) echo prometheus ;;
+	*) echo "$1" ;;
 	esac
-	# shellcheck disable=SC2086 # split into one word per package
-	case $manager in
-	apt-get)
-		privileged apt-get update -qq
-		privileged env DEBIAN_FRONTEND=noninteractive \
-			apt-get install -qq -o Dpkg::Use-Pty=0 -y --no-install-recommends $packages
-		;;
-	dnf) privileged dnf install -y $packages ;;
-	apk) privileged apk add $packages ;;
-	pacman) privileged pacman -Sy --noconfirm --needed $packages ;;
-	brew) brew install $packages ;; # refuses to work as root
-	esac || die "$manager could not install $packages: see above"
 }
 
-# need WHAT: installs it if it is missing, and checks again.
-need() {
-	if "has_$1"; then
-		return
-	fi
-	install "$1"
-	"has_$1" || die "$1 is still missing after installing it: $(cat "$tmp/why")"
+# install_command PACKAGE...: prints the command that installs them.
+install_command() {
+	sudo=sudo
+	[ "$(id -u)" != 0 ] || sudo=
+	case $manager in
+	apt-get) echo $sudo apt-get update -qq '&&' $sudo apt-get install -y --no-remove --no-install-recommends "$@" ;;
+	dnf) echo $sudo dnf install -y "$@" ;;
+	apk) echo $sudo apk add "$@" ;;
+	pacman) echo $sudo pacman -S --noconfirm --needed "$@" ;;
+	brew) echo brew install "$@" ;;
+	esac
 }
 
 command -v go >/dev/null || die "Go is not on PATH: get it from https://go.dev/dl"
-need make
-need compiler
-say "C compiler: $(go env CC)"
 
-# The search of the tests finds the servers, so this script and the tests use the same ones.
-(cd tests && GOWORK=off go build -buildvcs=false -o "$tmp/" \
-	./internal/pgtest/pgbin ./internal/mysqltest/mysqlbin)
-if [ -n "${OUTBOX_PG_BIN-}" ] && ! has_postgres; then
-	die "$(cat "$tmp/why")"
+if [ "${1-}" = -find ]; then
+	shift
+	for product in ${*:-$all}; do
+		get "$product" && continue
+		packages=$(packages_of "$product")
+		die "$product is missing. Install it with: $(install_command "$packages")"
+	done
+	exit
 fi
-need postgres
-need mariadb
-# Packages of MySQL cannot be installed beside those of MariaDB, so it comes from conda-forge.
-if ! has_mysql && ! { scripts/server-binaries.sh mysql 8.4 >/dev/null && has_mysql; }; then
-	mysql=
+
+missing= packages=
+for product in $all; do
+	if where=$(get "$product"); then
+		say "$product: $where"
+	else
+		missing="$missing $product" packages="$packages $(packages_of "$product")"
+	fi
+done
+[ -n "$missing" ] || exit 0
+
+command=$(install_command "${packages# }")
+say "missing:$missing. This installs them: $command"
+if [ -z "${CI-}" ] && [ "${YES-}" != 1 ]; then
+	printf 'Run it? [y/N] ' >&2
+	read -r answer || answer=
+	case $answer in [yY] | [yY]es) ;; *) die "nothing was installed" ;; esac
 fi
-need rabbitmq
-need browser
-need promtool
-if ! has_postfix && command -v sendmail >/dev/null; then
-	postfix="not installed, because it would replace another mail server: its test is skipped"
-else
-	need postfix
-fi
-say "MariaDB: $("$mariadb" --version)"
-if [ -n "$mysql" ]; then
-	say "MySQL: $("$mysql" --no-defaults --version)"
-else
-	say "MySQL: none, so NOTHING WILL BE TESTED ON MYSQL"
-fi
-say "RabbitMQ: in $rabbitmq"
-say "browser: $browser"
-say "promtool: $promtool"
-say "Postfix: $postfix"
-say "PostgreSQL: $("$pg_bin/postgres" --version), in $pg_bin"
+sh -c "$command"
+# shellcheck disable=SC2086 # one word per product
+scripts/setup.sh -find $missing

@@ -3,6 +3,7 @@ package dashboard
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -22,6 +23,10 @@ var chromium *browser.Browser
 func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 
 func runTests(m *testing.M) int {
+	if flag.Parse(); testing.Short() {
+		fmt.Println("left to make test-all: a browser")
+		return 0
+	}
 	var err error
 	if chromium, err = browser.Start(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

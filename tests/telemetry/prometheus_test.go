@@ -11,6 +11,7 @@ import (
 
 	"github.com/VictoriaMetrics/metricsql"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testbin"
 	"github.com/gorm-outbox/outbox/oteloutbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/prometheus/client_golang/prometheus"
@@ -162,8 +163,9 @@ func TestC208_TheDashboardAndTheAlertsMatchTheMetrics(t *testing.T) {
 
 // TestAlertsFireForWhatNeedsSomebody runs the cases of testdata/rules.yml.
 func TestAlertsFireForWhatNeedsSomebody(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	require.NoError(t, err, "make setup installs it")
+	rig.Long(t, "promtool")
+	promtool, err := testbin.Find("promtool")
+	require.NoError(t, err)
 	said, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "testdata/rules.yml").CombinedOutput()
 	require.NoError(t, err, "%s", said)
 }

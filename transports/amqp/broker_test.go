@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testbin"
 	client "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
 )
@@ -38,37 +39,21 @@ var (
 	sharedErr  error
 )
 
-// theBroker gives the node that all tests share. Without RabbitMQ on this machine the test is skipped, but not in CI.
+// theBroker gives the node that all tests share.
 func theBroker(t testing.TB) *broker {
 	t.Helper()
-	bin := findRabbitMQ()
-	if bin == "" && os.Getenv("CI") == "" {
-		t.Skip("there is no RabbitMQ on this machine: run scripts/setup.sh")
+	if testing.Short() {
+		t.Skip("left to make test-all: RabbitMQ")
 	}
-	require.NotEmpty(t, bin, "there is no RabbitMQ on this machine: run scripts/setup.sh")
+	program, err := testbin.Find("rabbitmq")
+	require.NoError(t, err)
 	sharedOnce.Do(func() {
-		if shared, sharedErr = newBroker(bin); sharedErr == nil {
+		if shared, sharedErr = newBroker(filepath.Dir(program)); sharedErr == nil {
 			sharedErr = shared.start()
 		}
 	})
 	require.NoError(t, sharedErr)
 	return shared
-}
-
-// findRabbitMQ gives the directory of RabbitMQ's own scripts. The wrapper that Debian puts on PATH insists on its
-// service's user.
-func findRabbitMQ() string {
-	places, _ := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin")
-	places = append(places, "/usr/lib/rabbitmq/bin", "/opt/homebrew/sbin", "/usr/local/sbin")
-	if onPath, err := exec.LookPath("rabbitmq-server"); err == nil {
-		places = append(places, filepath.Dir(onPath))
-	}
-	for _, dir := range places {
-		if _, err := os.Stat(filepath.Join(dir, "rabbitmq-server")); err == nil {
-			return dir
-		}
-	}
-	return ""
 }
 
 func newBroker(bin string) (*broker, error) {
@@ -141,7 +126,11 @@ func (b *broker) kill() {
 // remove ends the node and its port mapper, and removes the directory.
 func (b *broker) remove() {
 	b.kill()
-	stop := exec.Command("epmd", "-port", fmt.Sprint(b.epmd), "-kill")
+	epmd, err := exec.LookPath(filepath.Join(b.bin, "epmd"))
+	if err != nil {
+		epmd = "epmd"
+	}
+	stop := exec.Command(epmd, "-port", fmt.Sprint(b.epmd), "-kill")
 	stop.Env = append(os.Environ(), "ERL_EPMD_ADDRESS=127.0.0.1")
 	_ = stop.Run() // none may be left
 	_ = os.RemoveAll(b.dir)

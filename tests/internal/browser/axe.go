@@ -3,6 +3,7 @@ package browser
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/sha512"
 	"encoding/base64"
@@ -14,9 +15,11 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/gorm-outbox/outbox/internal/testbin"
 )
 
-// axe-core checks the accessibility of a page. The tests download it from the npm registry once.
+// axe-core checks the accessibility of a page. Only [FetchAxe] downloads it; tests never do.
 // For another version, set the integrity that `npm view axe-core dist.integrity` prints.
 const (
 	axeFile      = "axe-core-4.14.1.tgz"
@@ -30,35 +33,31 @@ const AxeEnv = "OUTBOX_AXE"
 
 // axeScript returns the script of axe-core.
 var axeScript = sync.OnceValues(func() (string, error) {
-	packed, err := axePackage()
+	packed, err := readPackage(axePath())
 	if err != nil {
-		return "", fmt.Errorf("browser: %w; set %s to a copy of %s", err, AxeEnv, axeURL)
+		return "", fmt.Errorf("browser: %w; run `make setup`, or set %s to a copy of %s", err, AxeEnv, axeURL)
 	}
 	return extract(packed, "package/axe.min.js")
 })
 
-// axePackage reads the package from the file of AxeEnv, else from the user's cache, else from the
-// registry.
-func axePackage() ([]byte, error) {
-	if file := os.Getenv(AxeEnv); file != "" {
-		return readPackage(file)
-	}
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return nil, err
-	}
-	file := filepath.Join(cache, "gorm-outbox-tests", axeFile)
-	if packed, err := readPackage(file); err == nil {
-		return packed, nil
+func axePath() string {
+	return cmp.Or(os.Getenv(AxeEnv), filepath.Join(filepath.Dir(testbin.Unpacked("axe")), axeFile))
+}
+
+// FetchAxe downloads axe-core into the cache folder unless it is there, and returns its path.
+func FetchAxe() (string, error) {
+	file := axePath()
+	if _, err := readPackage(file); err == nil || os.Getenv(AxeEnv) != "" {
+		return file, err
 	}
 	packed, err := download(axeURL)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return nil, err
+		return "", err
 	}
-	return packed, os.WriteFile(file, packed, 0o644)
+	return file, os.WriteFile(file, packed, 0o644)
 }
 
 func readPackage(file string) ([]byte, error) {

@@ -4,23 +4,15 @@ package browser
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os/exec"
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/gorm-outbox/outbox/internal/testbin"
 )
 
 // stepTimeout limits each step on a page. It is generous, for a loaded CI machine.
 const stepTimeout = 30 * time.Second
-
-// programs are the names of Chromium and Chrome on the systems that scripts/setup.sh knows.
-var programs = []string{
-	"chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable",
-	"/Applications/Chromium.app/Contents/MacOS/Chromium",
-	"/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
-}
 
 // Browser is a running browser. Tests share it, each with pages and cookies of its own.
 type Browser struct {
@@ -30,13 +22,15 @@ type Browser struct {
 
 // Start starts a browser.
 func Start() (*Browser, error) {
-	program, err := find()
+	program, err := testbin.Find("chromium")
 	if err != nil {
 		return nil, err
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(program),
 		chromedp.NoSandbox, // containers lack what it needs, and every page here is the test's own
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1"),
+		chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("force-prefers-reduced-motion", true),
 	)
 	allocator, stopAllocator := chromedp.NewExecAllocator(context.Background(), options...)
@@ -54,13 +48,3 @@ func Start() (*Browser, error) {
 
 // Stop ends the browser and removes its files.
 func (b *Browser) Stop() { b.stop() }
-
-func find() (string, error) {
-	for _, name := range programs {
-		if path, err := exec.LookPath(name); err == nil {
-			return path, nil
-		}
-	}
-	return "", errors.New("browser: no Chromium or Chrome on this machine: run `make setup`, which " +
-		"installs it")
-}

@@ -1,6 +1,7 @@
 package browser
 
 import (
+	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,10 @@ import (
 var shared *Browser
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); testing.Short() {
+		fmt.Println("left to make test-all: a browser")
+		return
+	}
 	var err error
 	if shared, err = Start(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

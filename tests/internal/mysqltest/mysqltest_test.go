@@ -2,7 +2,6 @@ package mysqltest
 
 import (
 	"database/sql"
-	"errors"
 	"os"
 	"testing"
 
@@ -16,10 +15,10 @@ func TestServer(t *testing.T) {
 }
 
 func testServer(t *testing.T, product Product) {
-	s, err := Start(product, false, "--max-connections=77")
-	if errors.Is(err, ErrNoServer) && os.Getenv("CI") == "" {
-		t.Skip(err)
+	if testing.Short() {
+		t.Skip("left to make test-all: ", product.Name)
 	}
+	s, err := Start(product, false, "--max-connections=77")
 	require.NoError(t, err)
 	t.Run("has an empty database", func(t *testing.T) {
 		db, err := sql.Open("mysql", s.CreateDatabase(t))

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/gorm-outbox/outbox/internal/testbin"
 	"github.com/gorm-outbox/outbox/tests/internal/server"
 )
 
@@ -29,6 +30,7 @@ var (
 		programs: []string{
 			"mariadbd", "/usr/sbin/mariadbd", "/usr/libexec/mariadbd",
 			"/usr/local/opt/mariadb/bin/mariadbd", "/opt/homebrew/opt/mariadb/bin/mariadbd",
+			filepath.Join(testbin.Unpacked("mariadb"), "mariadbd"),
 		},
 		options: []string{
 			"--skip-grant-tables", "--skip-networking=0", "--skip-name-resolve",
@@ -40,8 +42,7 @@ var (
 		Name: "mysql", env: "OUTBOX_MYSQL_BIN",
 		programs: []string{
 			"mysqld", "/usr/sbin/mysqld", "/usr/libexec/mysqld", "/usr/local/opt/mysql/bin/mysqld",
-			"/opt/homebrew/opt/mysql/bin/mysqld", "/var/cache/outbox-servers/mysql-8.4/bin/mysqld",
-			os.ExpandEnv("${HOME}/.cache/outbox-servers/mysql-8.4/bin/mysqld"),
+			"/opt/homebrew/opt/mysql/bin/mysqld", filepath.Join(testbin.Unpacked("mysql-8.4"), "mysqld"),
 		},
 		options: []string{"--mysqlx=OFF"},
 		hasty:   []string{"--skip-log-bin", "--performance-schema=OFF"},
@@ -49,7 +50,7 @@ var (
 )
 
 // ErrNoServer is returned if the machine has no server of a product.
-var ErrNoServer = errors.New("no server on this machine: run `make setup`, which installs it")
+var ErrNoServer = errors.New("no server on this machine: run `make setup`, or skip this test with -short")
 
 // Find returns the path of the program. Packages of MariaDB also have a mysqld, which is MariaDB.
 func (p Product) Find() (string, error) {

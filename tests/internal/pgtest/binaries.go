@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+
+	"github.com/gorm-outbox/outbox/internal/testbin"
 )
 
 // BinEnv names the environment variable that says which server to use: the directory of initdb and postgres. It wins
@@ -16,13 +18,14 @@ import (
 const BinEnv = "OUTBOX_PG_BIN"
 
 // installations are where packagers put servers that are not on PATH: Debian, the PostgreSQL project's own RPMs,
-// Homebrew on Apple silicon and on Intel, Alpine.
+// Homebrew on Apple silicon and on Intel, Alpine. The last one is where `make test` unpacks a server.
 var installations = []string{
 	"/usr/lib/postgresql/*/bin",
 	"/usr/pgsql-*/bin",
 	"/opt/homebrew/opt/postgresql@*/bin",
 	"/usr/local/opt/postgresql@*/bin",
 	"/usr/libexec/postgresql*",
+	testbin.Unpacked("postgres"),
 }
 
 // BinDir returns the directory of the server binaries that Start uses: the one named by [BinEnv], else the one on PATH,
@@ -56,7 +59,7 @@ func findBinDir(chosen string, patterns []string) (string, error) {
 	found = slices.DeleteFunc(found, func(dir string) bool { return !hasServer(dir) })
 	if len(found) == 0 {
 		return "", errors.New("pgtest: no PostgreSQL server binaries (initdb, postgres) on this machine: " +
-			"run `make test`, which installs them, or set " + BinEnv + " to their directory")
+			"run `make test`, which unpacks them, or set " + BinEnv + " to their directory")
 	}
 	return slices.MaxFunc(found, func(a, b string) int { return slices.Compare(versionOf(a), versionOf(b)) }), nil
 }
