@@ -80,6 +80,9 @@ var updates = map[string]statement{
 		n, err := where.Update(context.Background(), "count", 5)
 		return ended(err), []any{n, r.RowsAffected, r.Result != nil}
 	},
+	"update to values with the key " + ofRows: func(db *gorm.DB) (*gorm.DB, any) {
+		return db.Model(&gadget{}).Where("id = 2").Updates(gadget{ID: 2, Count: 9}), nil
+	},
 	"update the key": func(db *gorm.DB) (*gorm.DB, any) {
 		return db.Model(&maker{}).Where("id = ?", 2).Update("id", 20), nil
 	},

@@ -45,6 +45,9 @@ const guests = 8 // goroutines that write at the same time
 // TestConcurrentStatements runs random statements on the same rows at the same time. They may fail
 // as often as without messages, and the messages are the changes that were committed.
 func TestConcurrentStatements(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for locks and deadlocks")
+	}
 	eachPair(t, []any{&room{}, &stay{}}, func(p *pair) {
 		var failed [2]int
 		written := 0

@@ -36,10 +36,17 @@ func (c *client) OutboxMessages(_ context.Context, ch outbox.Change) ([]outbox.M
 // eachEngine runs the test on each engine with an outbox and the table of a model.
 func eachEngine(t *testing.T, model any, test func(t *testing.T, db *gorm.DB)) {
 	t.Helper()
-	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
-		require.NoError(t, db.AutoMigrate(model))
-		test(t, db)
-	})
+	for _, engine := range rig.Engines {
+		if testing.Short() && (engine.Name == "mysql" || engine.Name == "mariadb") {
+			continue
+		}
+		t.Run(engine.Name, func(t *testing.T) {
+			db := engine.Open(t, gorm.Config{})
+			require.NoError(t, db.Use(outbox.Plugin{}))
+			require.NoError(t, db.AutoMigrate(model))
+			test(t, db)
+		})
+	}
 }
 
 // each runs the function in several goroutines and requires that it never fails.
@@ -217,6 +224,9 @@ func (*invoice) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message
 
 // A statement has at most 65,535 parameters, but it may write more rows.
 func TestAnUpdateOfVeryManyRows(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes 65,536 rows on each engine")
+	}
 	eachEngine(t, &invoice{}, func(t *testing.T, db *gorm.DB) {
 		rig.Exec(t, db, "INSERT INTO invoices (cents) VALUES (1)")
 		for range 16 {

@@ -34,7 +34,11 @@ func eachSeed(t *testing.T, n uint64, test func(seed uint64)) {
 func TestRandomStatements(t *testing.T) {
 	eachPair(t, workshop, func(p *pair) {
 		all := slices.Concat(kinds, combined)
-		eachSeed(p.t, 3*uint64(len(all)), func(seed uint64) {
+		rounds := 6
+		if testing.Short() {
+			rounds = 1
+		}
+		eachSeed(p.t, uint64(rounds*len(all)), func(seed uint64) {
 			kind := all[seed%uint64(len(all))]
 			name := fmt.Sprintf("seed %d: %s", seed, kind.name)
 			p.apart(name, func(p *pair) {

@@ -51,6 +51,9 @@ var workshop = []any{&maker{}, &label{}, &gadget{}, &part{}, &seat{}, &order{}, 
 func eachPair(t *testing.T, models []any, test func(p *pair)) {
 	t.Helper()
 	for _, engine := range rig.Engines {
+		if testing.Short() && engine.Name != "sqlite" { // each statement refills two databases
+			continue
+		}
 		t.Run(engine.Name, func(t *testing.T) {
 			t.Parallel()
 			p := &pair{t: t, key: new(int64), refused: map[string]int{}}

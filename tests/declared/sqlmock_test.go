@@ -16,6 +16,7 @@ func TestEnqueueWithSQLMock(t *testing.T) {
 	for _, dialect := range []string{"postgres", "mysql"} {
 		conn, mock, err := sqlmock.New()
 		require.NoError(t, err)
+		defer conn.Close()
 		dialector := postgres.New(postgres.Config{Conn: conn})
 		if dialect == "mysql" {
 			dialector = mysql.New(mysql.Config{Conn: conn, SkipInitializeWithVersion: true})

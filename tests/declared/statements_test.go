@@ -150,6 +150,16 @@ var upserts = map[string]statement{
 		g := gadget{ID: 2, Code: "b"}
 		return db.Clauses(on).Create(&g), &g
 	},
+	"on a condition with OR after a line break": func(db *gorm.DB) (*gorm.DB, any) {
+		on := onCode()
+		on.Where.Exprs = []clause.Expression{gorm.Expr("gadgets.count < 9\n\tOR gadgets.count IS NULL")}
+		return db.Clauses(on).Create(&gadget{Code: "b", Count: 7}), nil
+	},
+	"with a result": func(db *gorm.DB) (*gorm.DB, any) {
+		return withResult(nil, func(r clause.Expression) error {
+			return gorm.G[gadget](db, r, onCode()).Create(context.Background(), &gadget{Code: "n"})
+		})
+	},
 	"an expression": func(db *gorm.DB) (*gorm.DB, any) {
 		on := clause.OnConflict{
 			Columns:   columns("code"),
@@ -181,6 +191,19 @@ var saves = map[string]statement{
 	"save an existing": func(db *gorm.DB) (*gorm.DB, any) {
 		g := gadget{ID: 2, Code: "b", Count: 3, Live: true}
 		return db.Save(&g), &g
+	},
+	"save a stale version": func(db *gorm.DB) (*gorm.DB, any) {
+		g := gadget{ID: 2, Code: "b", Count: 9}
+		return db.Where("count = 1").Select("*").Save(&g), &g
+	},
+	"save a copy that is new": func(db *gorm.DB) (*gorm.DB, any) {
+		if db.Name() == "mysql" { // which refuses copies
+			return db.Save(&seat{7, 7, "new"}), nil
+		}
+		return db.Save(seat{7, 7, "new"}), nil
+	},
+	"save a new with a scope that selects": func(db *gorm.DB) (*gorm.DB, any) {
+		return db.Scopes(codeAndCount).Save(&gadget{ID: 9, Code: "n"}), nil
 	},
 	"save an unchanged": func(db *gorm.DB) (*gorm.DB, any) {
 		s := seat{1, 1, "y"}
