@@ -32,9 +32,9 @@ func (h *Handler) setRate(r *http.Request) (string, any, error) {
 	}
 	if text := r.PostForm.Get("per_minute"); text != "" {
 		perMinute, err := strconv.ParseFloat(text, 64)
-		if err != nil {
+		if err != nil || perMinute != 0 && !(perMinute >= 0.06 && perMinute <= 60e6) { // also NaN
 			return "", nil, refusal{
-				http.StatusBadRequest, "The rate is a number of messages per minute.",
+				http.StatusBadRequest, "The rate is 0.06 to 60,000,000 messages per minute.",
 			}
 		}
 		rate.PerSecond = perMinute / 60
@@ -44,6 +44,9 @@ func (h *Handler) setRate(r *http.Request) (string, any, error) {
 	}
 	h.overview.expire()
 	h.audit(r, action, "per_second", rate.PerSecond)
-	h.recordLane(r, "rate", outbox.Lane{Topic: rate.Topic, TenantID: rate.TenantID}, note)
+	h.record(r, outbox.Operation{
+		Action: "rate", Rate: rate.PerSecond, Note: note, State: outbox.OperationFinished,
+		Filter: outbox.Filter{Topic: rate.Topic, TenantID: rate.TenantID},
+	})
 	return "lanes", rate, nil
 }

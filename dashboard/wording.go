@@ -84,8 +84,8 @@ var texts = map[Verb]actionText{
 	redact: {
 		Name: "Delete content", before: "Delete the content of",
 		does: "Deletes its recipient", doesMany: "Deletes their recipients",
-		effect: ", payload, headers and error text. The record stays as proof. What has not " +
-			"been sent is cancelled. This cannot be undone.",
+		effect: ", payload, headers, error text and provider’s id. The record stays as proof. " +
+			"What has not been sent is withdrawn. This cannot be undone.",
 		done: "lost their content",
 		Impossible: "They have no content, or they are in flight: " +
 			"try again when they have ended.",

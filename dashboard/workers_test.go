@@ -93,3 +93,12 @@ func TestHostileSizesAndMarks(t *testing.T) {
 		require.Less(t, len(m.PrettyPayload()), 1<<20)
 	}
 }
+
+func TestARateIsCheckedAndRecordedInTheUnitOfItsForm(t *testing.T) {
+	h, _ := open(t, Options{})
+	form := url.Values{"topic": {"email"}, "tenant": {"acme"}, "per_minute": {"-1"}}
+	require.Contains(t, request(h, http.MethodPost, "/rate", form).Body.String(), "per minute")
+	form.Set("per_minute", "120")
+	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/rate", form).Code)
+	require.Contains(t, pageText(get(t, h, "/operations")), rate(2))
+}

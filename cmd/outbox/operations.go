@@ -48,10 +48,10 @@ func (c *call) operations(ctx context.Context, limit int) error {
 		}
 		return c.print(found, func(w io.Writer) {
 			row(w, "ID", "ACTION", "BY", "STATE", "DONE", "BEGAN", "ENDED", "TOPIC", "TENANT",
-				"TYPE", "NOTE")
+				"TYPE", "NOTE", "RATE")
 			for _, o := range found {
 				row(w, o.ID, o.Action, o.Actor, o.State, o.Done, stamp(&o.Began), stamp(o.Ended),
-					o.Filter.Topic, o.Filter.TenantID, o.Filter.Type, o.Note)
+					o.Filter.Topic, o.Filter.TenantID, o.Filter.Type, o.Note, o.Rate)
 			}
 		})
 	})
