@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/glebarez/sqlite"
@@ -52,7 +53,9 @@ func TestOldRecordsAreLogged(t *testing.T) {
 }
 
 // A pass that takes longer than a turn continues where it stopped, and does not starve the markers.
-func TestRetentionComesToRest(t *testing.T) {
+func TestRetentionComesToRest(t *testing.T) { synctest.Test(t, retentionComesToRest) }
+
+func retentionComesToRest(t *testing.T) {
 	db, err := gorm.Open(sqlite.Open(filepath.Join(t.TempDir(), "a.db")), &gorm.Config{})
 	require.NoError(t, err)
 	pool, err := db.DB()
@@ -65,12 +68,14 @@ func TestRetentionComesToRest(t *testing.T) {
 	}))
 	// Older than Dead, so each pass reads them, and younger than Sent, so they stay.
 	const week = 7 * 24 * time.Hour
-	then := time.Now().UTC().Add(-week - time.Hour).Format("2006-01-02 15:04:05.000+00:00")
+	now, err := Now(db)
+	require.NoError(t, err)
+	then := now.Add(-week - time.Hour).Format("2006-01-02 15:04:05.000+00:00")
 	require.NoError(t, db.Exec("UPDATE outbox SET status = 'sent', created_at = ?, sent_at = ?", then, then).Error)
 	require.NoError(t, db.Exec("UPDATE outbox SET status = 'failed', dead_at = sent_at, sent_at = NULL WHERE id = 150").Error)
 	require.NoError(t, db.Exec("INSERT INTO outbox_processed VALUES ('c', 'm', ?, '')", then).Error)
 	r := Retention{Sent: 4 * week, Dead: week, Consumed: week, Sink: func(*gorm.DB, []Record) error {
-		time.Sleep(time.Second) // uses up the turn
+		<-time.After(time.Second) // of the fake clock: uses up the turn
 		return nil
 	}}
 	c, err := Plugin{}.cleaner(db, r, nil)

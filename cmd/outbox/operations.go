@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os/user"
+	"strings"
 
 	"github.com/gorm-outbox/outbox"
 	"gorm.io/gorm"
@@ -48,10 +49,14 @@ func (c *call) operations(ctx context.Context, limit int) error {
 		}
 		return c.print(found, func(w io.Writer) {
 			row(w, "ID", "ACTION", "BY", "STATE", "DONE", "BEGAN", "ENDED", "TOPIC", "TENANT",
-				"TYPE", "NOTE", "RATE")
+				"TYPE", "NOTE")
 			for _, o := range found {
+				note := o.Note
+				if o.Rate > 0 {
+					note = strings.TrimSpace(fmt.Sprintf("%g/s %s", o.Rate, note))
+				}
 				row(w, o.ID, o.Action, o.Actor, o.State, o.Done, stamp(&o.Began), stamp(o.Ended),
-					o.Filter.Topic, o.Filter.TenantID, o.Filter.Type, o.Note, o.Rate)
+					o.Filter.Topic, o.Filter.TenantID, o.Filter.Type, note)
 			}
 		})
 	})

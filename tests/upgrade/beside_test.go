@@ -80,7 +80,9 @@ func providerKey(_ context.Context, d outbox.Delivery) (string, error) { return 
 func buildEarlier(t *testing.T, commit string) (program string) {
 	dir := t.TempDir()
 	run := func(name string, args ...string) error {
-		said, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
+		command := exec.CommandContext(t.Context(), name, args...)
+		command.Env = append(os.Environ(), "GOWORK=off") // a workspace allows no -modfile
+		said, err := command.CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%s %v: %w: %s", name, args, err, said)
 		}

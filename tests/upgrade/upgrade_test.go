@@ -177,7 +177,11 @@ func checkAttempts(t *testing.T, box *rig.Mailbox) {
 			require.Equal(t, map[string]string{"traceparent": "00-1"}, d.Headers)
 			require.Equal(t, "ann@example.com", d.Recipient)
 		case "retrying":
-			require.Equal(t, "acme:order:2", d.ProviderKey)
+			key := "acme:order:2"
+			if strings.Contains(t.Name(), "4f0f208") { // the first to use the message id
+				key = d.MessageID
+			}
+			require.Equal(t, key, d.ProviderKey)
 			require.Equal(t, 2, d.Attempt)
 		case "leased":
 			require.Equal(t, 2, d.Attempt)

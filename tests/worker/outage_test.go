@@ -232,6 +232,9 @@ func TestARecordingWhoseReplyIsLostCounts(t *testing.T) {
 func (o *outage) swallowReplyToOutcome() {
 	var once sync.Once
 	o.proxy.OnClient(func(chunk []byte) {
+		if bytes.Contains(chunk, []byte(`["`+rig.Orders+`"]`)) { // the topics of a heartbeat
+			return
+		}
 		if bytes.Contains(chunk, []byte(`{"`)) || bytes.Contains(chunk, []byte(`["`)) {
 			once.Do(func() { o.proxy.SwallowReplies(true) })
 		}
