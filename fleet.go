@@ -122,7 +122,8 @@ func (f *Fleet) retain(names []string) {
 func (f *Fleet) start(ctx context.Context, name string, log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.members[name] != nil {
+	// At shutdown the members remove themselves, which must not start them again.
+	if f.members[name] != nil || ctx.Err() != nil {
 		return
 	}
 	if f.members == nil {

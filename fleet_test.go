@@ -119,3 +119,26 @@ func TestAFleetEndsWhileOpenWaits(t *testing.T) {
 		require.NoError(t, fleet.Run(ctx))
 	})
 }
+
+func TestAFleetOpensNothingAfterItsContextHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, end := context.WithCancel(t.Context())
+		var opens atomic.Int32
+		fleet := &outbox.Fleet{
+			List: func(context.Context) ([]string, error) {
+				end()
+				return []string{"shop"}, nil
+			},
+			Open: func(ctx context.Context, _ string) (*gorm.DB, error) {
+				opens.Add(1)
+				return nil, ctx.Err()
+			},
+			Processor: outbox.ProcessorConfig{Transports: map[string]outbox.Transport{
+				"orders": outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) { return "", nil }),
+			}},
+		}
+		require.NoError(t, fleet.Run(ctx))
+		synctest.Wait()
+		require.Zero(t, opens.Load())
+	})
+}

@@ -28,14 +28,32 @@ complete_workspace_sums() {
 	return 1
 }
 
+# With one version of each dependency, every build shares the same compiled packages.
+aligned_versions() {
+	echo "== one version of each dependency"
+	go list -m -f '{{.GoMod}}' | while read -r file; do cat "$file"; done | awk '
+		$2 ~ /^v[0-9]/ && $1 !~ /gorm-outbox/ {
+			if ($1 in seen && seen[$1] != $2) {
+				print $1 " is required as " seen[$1] " and as " $2
+				failed = 1
+			}
+			seen[$1] = $2
+		}
+		END { exit failed }' >&2
+}
+
 check no_unformatted_files
+check aligned_versions
 check complete_workspace_sums
 check scripts/each.sh go vet ./...
 check scripts/each.sh go run "$staticcheck" ./...
-echo "== tests/cluster tests/vitess"
-(cd tests && GOWORK=off go vet -tags cluster,vitess ./cluster ./vitess) || status=1
+echo "== tests with build tags"
+tagged="-tags cluster,vitess,screenshot ./tests/cluster ./tests/vitess ./tests/dashboard"
+# shellcheck disable=SC2086 # one word per argument
+check go vet $tagged
+# shellcheck disable=SC2086
+check go run "$staticcheck" $tagged
 check scripts/each.sh "$PWD/scripts/tidy.sh" -diff
-check scripts/vuln.sh
-echo "== shape: sizes, comments, sleeps in tests, imports"
-(cd tests && GOWORK=off go test -count=1 ./internal/shape) || status=1
+echo "== shape: sizes, comments, imports"
+check go test -count=1 ./tests/internal/shape
 exit $status

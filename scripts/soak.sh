@@ -14,8 +14,9 @@
 set -eu
 cd "$(dirname "$0")/../tests"
 
-: "${CHAOS_FOR=10m}" "${CHAOS_MESSAGES=5000}" "${CHAOS_CLOCKS=1}"
-export CHAOS_FOR CHAOS_MESSAGES CHAOS_CLOCKS GOWORK=off CGO_ENABLED=1
+: "${CHAOS_FOR=10m}" "${CHAOS_MESSAGES=5000}" "${CHAOS_CLOCKS=1}" "${CHAOS_ROUNDS=1}"
+: "${CHAOS_SEED=$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}"
+export CHAOS_SEED CHAOS_ROUNDS CHAOS_FOR CHAOS_MESSAGES CHAOS_CLOCKS GOWORK=off CGO_ENABLED=1
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

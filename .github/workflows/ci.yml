@@ -13,23 +13,37 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  newest:
-    name: lint and test, newest Go
+  check: # the steps of .ci/run, side by side
+    name: ${{ matrix.run }}
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        run:
+          - make lint
+          - make vuln
+          - make test
+          - make setup test-all
+          - make test-install test-planner
+          - go run ./example && go run ./example/quickstart
+          - make test-servers SERVERS="postgres-13 postgres-14 postgres-15"
+          - make test-servers SERVERS="postgres-16 postgres-17 postgres-18"
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # a test builds a worker of an earlier commit
+          fetch-depth: 0 # a test builds workers of earlier commits
       - uses: actions/setup-go@v6
         with:
           go-version: stable
           cache-dependency-path: "**/go.sum"
-      - run: .ci/run
+      - run: ${{ matrix.run }}
         env:
           OUTBOX_SCREENSHOTS: ${{ runner.temp }}/screenshots
+      - name: the checkout is unchanged
+        run: test -z "$(git status --porcelain | tee /dev/stderr)"
       - uses: actions/upload-artifact@v4
-        if: always()
+        if: always() && contains(matrix.run, 'test-all')
         with:
           name: screenshots of the dashboard
           path: ${{ runner.temp }}/screenshots
@@ -49,15 +63,3 @@ jobs:
       - run: go version
       - run: go build ./...
       - run: go test ./...
-
-  versions:
-    name: other supported versions of PostgreSQL
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache-dependency-path: "**/go.sum"
-      - run: scripts/servers.sh postgres-14 postgres-16 postgres-17 # .ci/run covers the oldest and the newest

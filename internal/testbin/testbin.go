@@ -28,7 +28,7 @@ var places = map[string][]string{
 		"google-chrome-stable", "/Applications/Chromium.app/Contents/MacOS/Chromium",
 		"/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
 	},
-	"postfix":  {"/usr/lib/postfix/sbin/master", "/usr/lib*/postfix/master", "/usr/lib/postfix/bin/master"},
+	"postfix":  {"/usr/lib/postfix/*bin/master", "/usr/lib*/postfix/master"},
 	"promtool": {"promtool"},
 	// The wrapper that Debian puts on PATH insists on the user of its service.
 	"rabbitmq": {

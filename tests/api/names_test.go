@@ -15,7 +15,7 @@ var named = map[string]*regexp.Regexp{
 	".":          regexp.MustCompile(`"(OUTBOX_[A-Z_]+)"`),
 	"cmd/outbox": regexp.MustCompile(`getenv\("([A-Z_]+)"\)`),
 	"oteloutbox": regexp.MustCompile(`"((?:outbox|messaging)\.[a-z_.]+)"`),
-	"dashboard":  regexp.MustCompile(`"(/[a-z/{}$]*)": +\{`),
+	"dashboard":  regexp.MustCompile(`"(/[a-z/{}$-]*)": +\{`),
 }
 
 // names returns the environment variables, the metrics with their attributes, and the paths of the

@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"sync"
@@ -24,12 +23,14 @@ const (
 // and then holds every message's history against what the outbox promises. A run is made of its
 // seed: CHAOS_SEED repeats one. It is as long as CHAOS_MESSAGES makes it, and is done CHAOS_ROUNDS
 // times and for CHAOS_FOR at least, each time with the next seed and the next chaos.Trial, until one
-// fails. A report of all runs ends the log. CHAOS_LOG=1 shows the workers' logs.
+// fails. By default it runs the seeds 1 to 4, which cover every trial; make soak draws the first.
+// A report of all runs ends the log. CHAOS_LOG=1 shows the workers' logs.
 func TestChaos(t *testing.T) {
+	rig.Long(t, "minutes of faults")
 	t.Parallel() // it mostly waits
-	seed := uint64(chaosEnv(t, "CHAOS_SEED", int(rand.Uint32())))
+	seed := uint64(chaosEnv(t, "CHAOS_SEED", 1))
 	messages := chaosEnv(t, "CHAOS_MESSAGES", 1500)
-	rounds := chaosEnv(t, "CHAOS_ROUNDS", 1)
+	rounds := chaosEnv(t, "CHAOS_ROUNDS", 4)
 	atLeast, err := time.ParseDuration("0" + os.Getenv("CHAOS_FOR"))
 	require.NoError(t, err, "CHAOS_FOR")
 	totals := &chaos.Totals{}

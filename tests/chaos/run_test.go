@@ -207,7 +207,7 @@ func (c *chaosRun) collect() *chaos.History {
 		}
 	}
 	h.Deliveries, h.Stalls = c.sink.deliveries(c.Rig), c.sink.spans(c.Rig, stalled)
-	h.Outages = append(h.Outages, c.sink.spans(c.Rig, unanswered)...)
+	h.Slow = c.sink.spans(c.Rig, unanswered)
 	db := c.Open() // its connections are whole
 	require.NoError(c, db.Raw(`SELECT id, key FROM facts`).Scan(&h.Facts).Error)
 	require.NoError(c, db.Raw(`SELECT *, payload->>'Fact' AS fact, idempotency_key AS key, ordering_key AS "order",

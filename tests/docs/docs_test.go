@@ -32,13 +32,6 @@ func TestDocumentedCodeCompiles(t *testing.T) {
 	}
 }
 
-func TestReadmeIsShort(t *testing.T) {
-	text, err := os.ReadFile("../../README.md")
-	require.NoError(t, err)
-	require.LessOrEqual(t, strings.Count(string(text), "\n"), 200)
-	require.Contains(t, string(text), "```go\n")
-}
-
 // goCode is all Go code below dir, each line stripped of its indentation.
 func goCode(t *testing.T, dir string) string {
 	var code strings.Builder

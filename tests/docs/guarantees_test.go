@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -75,16 +74,14 @@ func below(root string, folders []string) (found []string) {
 func TestCasesHaveTests(t *testing.T) {
 	text, err := os.ReadFile(casesFile)
 	require.NoError(t, err)
-	rows, last := map[string]string{}, 0
+	rows := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		row := caseRow.FindStringSubmatch(line)
 		if row == nil {
 			continue
 		}
-		number, err := strconv.Atoi(row[1])
-		require.NoError(t, err)
-		require.Greater(t, number, last, "the cases stand in the order of their numbers")
-		last, rows[row[1]] = number, line
+		require.NotContains(t, rows, row[1], "two cases have the same number")
+		rows[row[1]] = line
 	}
 	tested := map[string]bool{}
 	for name, folders := range testsBelow(t, "../..") {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/glebarez/sqlite"
@@ -24,110 +25,129 @@ import (
 	"gorm.io/gorm/logger"
 )
 
-// wrongClocks are how far the clocks of two machines are off.
-var wrongClocks = map[string]time.Duration{"fast": 10 * time.Minute, "slow": -10 * time.Minute}
-
-func wrongClock(by time.Duration) gorm.Config {
-	return gorm.Config{NowFunc: func() time.Time { return time.Now().Add(by) }}
-}
-
-// beside opens a second pool, with its own settings, on the database of db.
-func beside(t *testing.T, db *gorm.DB, cfg gorm.Config) *gorm.DB {
-	t.Helper()
-	other := rig.OpenGorm(t, db.Dialector, cfg)
-	require.NoError(t, other.Use(outbox.Plugin{SkipMigrate: true}))
-	return other
-}
-
-func TestC22_AWrongClockNeitherDelaysNorHurries(t *testing.T) {
-	for name, by := range wrongClocks {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel() // with its twin: they do nothing but wait
-			rig.EachEngine(t, gorm.Config{}, func(t *testing.T, right *gorm.DB) {
-				wrong := beside(t, right, wrongClock(by))
-				began := time.Now().Truncate(time.Millisecond)
-				delayed := rig.Mail("in 2 s")
-				delayed.Delay = 2 * time.Second
-				rig.Enqueue(t, wrong, rig.Mail("now"), delayed)
-				ended := time.Now()
-				for _, r := range rig.Records(t, right) {
-					require.WithinRange(t, r.CreatedAt, began, ended)
-					require.Equal(t, r.CreatedAt, r.UpdatedAt)
-				}
-				box := &rig.Mailbox{}
-				require.Equal(t, outbox.Summary{Claimed: 1, Sent: 1}, rig.Drain(t, right, box))
-				require.Equal(t, []string{"now"}, box.Types(), "delivered at once by a worker with a right clock")
-				require.Zero(t, rig.Drain(t, wrong, box).Claimed)
-
-				require.Eventually(t, func() bool { return rig.Drain(t, wrong, box).Sent == 1 }, rig.Patience, rig.Tick)
-				require.WithinRange(t, time.Now(), began.Add(2*time.Second), ended.Add(3*time.Second))
-				require.WithinDuration(t, time.Now(), *rig.Records(t, right)[1].SentAt, time.Second)
+// eachWrongClock runs a test for a process whose clock is hours fast or slow, on each database
+// server. SQLite has no clock but that of the process. wrong runs its function in that process, with
+// a pool of its own on the database of db.
+func eachWrongClock(t *testing.T, test func(t *testing.T, db *gorm.DB, wrong func(func(*testing.T, *gorm.DB)))) {
+	for _, engine := range rig.Engines {
+		if engine.Name == "sqlite" {
+			continue
+		}
+		for name, by := range map[string]time.Duration{"fast": 3 * time.Hour, "slow": -3 * time.Hour} {
+			t.Run(engine.Name+"/"+name, func(t *testing.T) {
+				db := engine.Open(t, gorm.Config{})
+				require.NoError(t, db.Use(outbox.Plugin{}))
+				test(t, db, func(f func(*testing.T, *gorm.DB)) {
+					withClock(t, by, func(t *testing.T) {
+						own := rig.OpenGorm(t, db.Dialector, gorm.Config{})
+						require.NoError(t, own.Use(outbox.Plugin{SkipMigrate: true}))
+						f(t, own)
+					})
+				})
 			})
-		})
+		}
 	}
 }
 
+// withClock runs f while time.Now is wrong by the given duration.
+func withClock(t *testing.T, by time.Duration, f func(t *testing.T)) {
+	wrong := time.Now().Add(by).Round(0)
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(wrong))
+		f(t)
+	})
+}
+
+// requireAfter checks that at is d after a moment between began and now.
+func requireAfter(t *testing.T, began time.Time, d time.Duration, at time.Time) {
+	t.Helper()
+	require.WithinRange(t, at, began.Add(d-time.Second), time.Now().Add(d+time.Second))
+}
+
+func TestC22_AWrongClockNeitherDelaysNorHurries(t *testing.T) {
+	eachWrongClock(t, func(t *testing.T, db *gorm.DB, wrong func(func(*testing.T, *gorm.DB))) {
+		began := time.Now()
+		wrong(func(t *testing.T, db *gorm.DB) {
+			delayed := rig.Mail("in an hour")
+			delayed.Delay = time.Hour
+			rig.Enqueue(t, db, rig.Mail("now"), delayed)
+			box := &rig.Mailbox{}
+			require.Equal(t, outbox.Summary{Claimed: 1, Sent: 1}, rig.Drain(t, db, box))
+			require.Equal(t, []string{"now"}, box.Types())
+		})
+		records := rig.Records(t, db)
+		requireAfter(t, began, 0, records[0].CreatedAt)
+		requireAfter(t, began, 0, *records[0].SentAt)
+		requireAfter(t, began, time.Hour, records[1].DueAt)
+	})
+}
+
 func TestC22_AWrongClockNeitherTakesNorShortensALease(t *testing.T) {
-	const lease = time.Minute
-	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
-		fast, slow := beside(t, db, wrongClock(wrongClocks["fast"])), beside(t, db, wrongClock(wrongClocks["slow"]))
-		for _, holder := range []*gorm.DB{fast, slow} {
-			rig.Enqueue(t, db, rig.Mail("held"))
-			held, letGo := make(chan struct{}), make(chan struct{})
-			transport := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
-				close(held)
-				<-letGo
-				return "", errors.New("try again")
+	const lease, backoff = 10 * time.Minute, 5 * time.Minute
+	// attempt calls during while a processor holds the lease of a message, which then fails.
+	attempt := func(t *testing.T, db *gorm.DB, during func()) {
+		p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+			Lease: lease, Backoff: policy.Backoff{Base: backoff, Jitter: 0.001},
+			Transports: map[string]outbox.Transport{
+				"email": outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+					during()
+					return "", errors.New("try again")
+				}),
+			},
+		})
+		require.NoError(t, err)
+		require.Equal(t, outbox.Summary{Claimed: 1, Retried: 1}, p.ProcessOnce(t.Context()))
+	}
+	eachWrongClock(t, func(t *testing.T, db *gorm.DB, wrong func(func(*testing.T, *gorm.DB))) {
+		rig.Enqueue(t, db, rig.Mail("held"))
+		began := time.Now()
+		var held outbox.Record
+		wrong(func(t *testing.T, db *gorm.DB) {
+			attempt(t, db, func() { held = rig.Records(t, db)[0] })
+		})
+		requireAfter(t, began, lease, *held.LeasedUntil)
+		requireAfter(t, began, backoff, rig.Records(t, db)[0].DueAt)
+
+		rig.Enqueue(t, db, rig.Mail("held by a process with the right time"))
+		attempt(t, db, func() {
+			wrong(func(t *testing.T, db *gorm.DB) {
+				require.Zero(t, rig.Drain(t, db, &rig.Mailbox{}).Claimed, "a live lease was taken")
 			})
-			p, err := outbox.NewProcessor(holder, outbox.ProcessorConfig{
-				Transports: map[string]outbox.Transport{"email": transport}, Lease: lease, BatchSize: 1,
-				Backoff: policy.Backoff{Base: 30 * time.Second, Jitter: 0.01},
-			})
-			require.NoError(t, err)
-			round := make(chan outbox.Summary, 1)
-			go func() { round <- p.ProcessOnce(context.Background()) }()
-			<-held
-			found := rig.Records(t, db)
-			require.WithinDuration(t, time.Now().Add(lease), *found[len(found)-1].LeasedUntil, 2*time.Second)
-			for _, other := range []*gorm.DB{db, fast, slow} {
-				require.Zero(t, rig.Drain(t, other, &rig.Mailbox{}).Claimed, "a live lease was taken")
-			}
-			close(letGo)
-			require.Equal(t, outbox.Summary{Claimed: 1, Retried: 1}, <-round)
-			found = rig.Records(t, db)
-			require.WithinDuration(t, time.Now().Add(30*time.Second), found[len(found)-1].DueAt, 2*time.Second)
-		}
+		})
 	})
 }
 
 func TestC144_AWrongClockChangesNoHold(t *testing.T) {
-	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
-		fast, slow := beside(t, db, wrongClock(3*time.Hour)), beside(t, db, wrongClock(-3*time.Hour))
+	full := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+		return "", policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: 10 * time.Minute}
+	})
+	eachWrongClock(t, func(t *testing.T, db *gorm.DB, wrong func(func(*testing.T, *gorm.DB))) {
 		lane := outbox.Lane{Topic: "email"}
-		hold := func(by *gorm.DB, ends time.Duration) {
+		requireHold := func(ends time.Duration) {
 			t.Helper()
-			lanes, err := outbox.Lanes(by)
+			lanes, err := outbox.Lanes(db)
 			require.NoError(t, err)
 			require.Len(t, lanes, 1)
 			require.InDelta(t, ends, time.Until(*lanes[0].Until), float64(ends)/8)
-			for _, other := range []*gorm.DB{db, fast, slow} {
-				require.Zero(t, rig.Drain(t, other, &rig.Mailbox{}).Claimed, "the hold was ignored")
+			ignored := func(t *testing.T, db *gorm.DB) {
+				require.Zero(t, rig.Drain(t, db, &rig.Mailbox{}).Claimed, "the hold was ignored")
 			}
+			ignored(t, db)
+			wrong(ignored)
 		}
-		full := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
-			return "", policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: 10 * time.Minute}
+		rig.Enqueue(t, db, rig.Mail("refused"))
+		wrong(func(t *testing.T, db *gorm.DB) { require.Equal(t, 1, rig.Drain(t, db, full).Retried) })
+		rig.Enqueue(t, db, rig.Mail("held"))
+		requireHold(10 * time.Minute)
+		wrong(func(t *testing.T, db *gorm.DB) {
+			require.NoError(t, outbox.Pause(db, lane, outbox.PauseOptions{For: time.Hour}))
 		})
-		for _, holder := range []*gorm.DB{fast, slow} {
-			rig.Enqueue(t, db, rig.Mail("refused"))
-			require.Equal(t, 1, rig.Drain(t, holder, full).Retried)
-			rig.Enqueue(t, db, rig.Mail("held"))
-			hold(holder, 10*time.Minute)
-			require.NoError(t, outbox.Pause(holder, lane, outbox.PauseOptions{For: time.Hour}))
-			hold(holder, time.Hour)
-			_, err := outbox.Resume(holder, lane)
+		requireHold(time.Hour)
+		wrong(func(t *testing.T, db *gorm.DB) {
+			_, err := outbox.Resume(db, lane)
 			require.NoError(t, err)
-			require.Equal(t, 1, rig.Drain(t, db, &rig.Mailbox{}).Sent)
-		}
+		})
+		require.Equal(t, 1, rig.Drain(t, db, &rig.Mailbox{}).Sent)
 	})
 }
 
@@ -158,8 +178,15 @@ func TestC22_TimesCountFromTheCall(t *testing.T) {
 // No parameter is an instant, with two exceptions: the time that the app schedules for, and the
 // floor of a claim, which came from the database.
 func TestC22_NoStatementCarriesAClientsTime(t *testing.T) {
-	db, log := rig.OpenRecorded(t, rig.CreateDatabase(t), wrongClock(wrongClocks["fast"]))
+	// The fake clock also keeps a slow statement from making the worker estimate the database's time.
+	dsn := rig.CreateDatabase(t)
+	withClock(t, 10*time.Minute, func(t *testing.T) { noStatementCarriesAClientsTime(t, dsn) })
+}
+
+func noStatementCarriesAClientsTime(t *testing.T, dsn string) {
+	db, log := rig.OpenRecorded(t, dsn, gorm.Config{})
 	require.NoError(t, db.Use(outbox.Plugin{}))
+	log.Take() // the migration has the bounds of valid times
 	scheduled := rig.Mail("scheduled")
 	scheduled.ScheduledFor = time.Date(2020, 2, 2, 2, 2, 2, 222222999, time.FixedZone("somewhere", 3600))
 	delayed := rig.Keyed("delayed", "t", "k")

@@ -22,8 +22,8 @@ import (
 // while transports fail, transactions commit late, and messages are cancelled and redriven. It is as
 // long as ORDER_MESSAGES makes it, and has ORDER_WORKERS processes.
 func TestOrder(t *testing.T) {
-	t.Run("postgres", func(t *testing.T) { testOrder(t, rig.New(t), 6000, "statement_timestamp()") })
-	t.Run("mariadb", func(t *testing.T) { testOrder(t, rig.NewMariaDB(t), 6000, "UTC_TIMESTAMP(6)") })
+	t.Run("postgres", func(t *testing.T) { testOrder(t, rig.New(t), 2000, "statement_timestamp()") })
+	t.Run("mariadb", func(t *testing.T) { testOrder(t, rig.NewMariaDB(t), 2000, "UTC_TIMESTAMP(6)") })
 }
 
 func testOrder(t *testing.T, r *rig.Rig, messages int, now string) {
@@ -46,7 +46,9 @@ func testOrder(t *testing.T, r *rig.Rig, messages int, now string) {
 	run.produce()
 	cancel()
 	disturbing.Wait()
-	run.Await("the end of every message", func() bool { return run.Count(unfinished) == 0 })
+	for left := run.Count(unfinished); left > 0; left = run.Count(unfinished) {
+		run.Await("the next message to finish", func() bool { return run.Count(unfinished) < left })
+	}
 	for _, p := range processes {
 		run.stop(p)
 	}

@@ -24,6 +24,7 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 }
 
 func shareATable(t *testing.T, commit string) {
+	rig.Long(t, "a build of an earlier release")
 	program := buildEarlier(t, commit)
 	r := rig.New(t)
 	journal := rig.NewJournal(t)
@@ -89,9 +90,8 @@ func buildEarlier(t *testing.T, commit string) (program string) {
 		return nil
 	}
 	git := []string{"-c", "safe.directory=*", "-C", "../.."}
-	if err := run("git", append(git, "cat-file", "-e", commit)...); err != nil {
-		t.Skip("NOT RUN WITHOUT THE HISTORY OF THE REPOSITORY: ", err)
-	}
+	require.NoError(t, run("git", append(git, "cat-file", "-e", commit)...),
+		"this test needs the repository's history: run git fetch --unshallow")
 	archive := filepath.Join(dir, "outbox.tar")
 	require.NoError(t, run("git", append(git, "archive", "--output", archive, commit)...))
 	require.NoError(t, run("tar", "-xf", archive, "-C", dir))

@@ -5,8 +5,9 @@
 //
 //	go test ./upgrade -run TestUpgrade -write "$(git rev-parse --short HEAD)"
 //
-// and wait two minutes until the lease in it has ended. The dumps of be76d6c come from the same
-// program, and those of e405c32 from one without ordering keys and lanes, which it did not have.
+// and wait two minutes until the lease in it has ended. It needs pg_dump, mariadb-dump and
+// sqlite3. The dumps of be76d6c and 4f0f208 come from this program,
+// and those of e405c32 from one without ordering keys and lanes, which it did not have.
 package upgrade
 
 import (

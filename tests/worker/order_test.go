@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -86,14 +87,16 @@ func TestC242_ABusyKeyCostsNoMoreAnHourLater(t *testing.T) {
 		require.Positive(r, s.Sent)
 		sent += s.Sent
 	}
-	var last statement
-	for _, s := range statements.Take() {
-		skipsTheKey := len(s.Args) > 2 && fmt.Sprint(s.Args[2]) == "{0}" // while a run of it is delivered
-		if strings.Contains(s.SQL, "floors") && !skipsTheKey {
-			last = statement{s.SQL, s.Args[1:]}
+	// Replay the last claim that finds records. Others skip the key, or start behind its end.
+	var got *plan
+	for _, s := range slices.Backward(statements.Take()) {
+		if strings.Contains(s.SQL, "floors") {
+			if got = (statement{s.SQL, s.Args[1:]}).explain(r, "auto"); got.Rows > 0 {
+				break
+			}
 		}
 	}
-	got := last.explain(r, "auto")
+	require.NotNil(t, got)
 	t.Logf("%d buffers for %v messages", got.Hit+got.Read, got.Rows)
 	require.Positive(t, got.Rows)
 	require.Less(t, got.Hit+got.Read, messages/2)

@@ -15,6 +15,7 @@ const (
 	causeKilled  = "its worker was killed"
 	causeStopped = "its worker was stopped past its lease"
 	causeOutage  = "its worker could not reach the database"
+	causeSlow    = "a statement of its worker was slow"
 	causeStarved = "its worker got no time to run"
 	causeStuck   = "its transport ignored the end of its context"
 	causeTimeout = "the provider took it and its answer did not come in time"
@@ -86,6 +87,7 @@ func (h *History) Check() *Result {
 	}
 	c.checkOrder()
 	c.checkMemory()
+	c.checkExcuses()
 	for _, l := range h.Lives {
 		c.checkCounts(l)
 	}
@@ -149,10 +151,12 @@ func (c *checker) lost(claim *claim) string {
 		return causeKilled
 	case anyOverlaps(life.Stopped, claim.Owner, claim.At, claim.Until):
 		return causeStopped
-	case c.unheard(claim) || anyOverlaps(c.Outages, claim.Owner, claim.Until.Add(-lastTries), claim.Until):
+	case cutOff(c.Outages, claim):
 		return causeOutage
 	case anyOverlaps(c.Stalls, claim.Owner, claim.At, claim.Until):
 		return causeStarved
+	case cutOff(c.Slow, claim):
+		return causeSlow
 	default:
 		return causeUnknown
 	}
@@ -162,11 +166,20 @@ func (c *checker) lost(claim *claim) string {
 // tries again at least each second, and a try of which it hears nothing takes a third of the lease.
 const lastTries = 3 * time.Second
 
-// unheard reports whether the answer to the claim itself may have been lost: nothing was delivered under it.
-func (c *checker) unheard(claim *claim) bool {
+// cutOff reports whether one of the spans may have kept the outcome of a claim from being written, or the claim
+// itself from reaching its worker, in which case nothing was delivered under it.
+func cutOff(spans []Span, claim *claim) bool {
 	const onItsWay = time.Second // a statement, when the connection behind it is cut already; and its answer
-	return claim.delivered == nil &&
-		anyOverlaps(c.Outages, claim.Owner, claim.At.Add(-onItsWay), claim.At.Add(onItsWay))
+	return anyOverlaps(spans, claim.Owner, claim.Until.Add(-lastTries), claim.Until) ||
+		claim.delivered == nil && anyOverlaps(spans, claim.Owner, claim.At.Add(-onItsWay), claim.At.Add(onItsWay))
+}
+
+// checkExcuses limits the claims that are excused by nothing but a slow statement to one in twenty messages. A busy
+// machine causes a few. More suggest that the outbox itself makes its statements slow.
+func (c *checker) checkExcuses() {
+	if n, limit := c.Again[causeSlow], len(c.Records)/20; n > limit {
+		c.violated("%d claims were lost to slow statements, and at most %d are excused", n, limit)
+	}
 }
 
 // checkClaims says of each claim why it was not the last, and objects if nothing explains it.

@@ -236,3 +236,15 @@ func TestReleases(t *testing.T) {
 	h.Deliveries[0].Begun = at(30)
 	require.Contains(t, joined(h.Check().Violations), "a wrote pending")
 }
+
+func TestSlowStatementsExcuseOnlyAFewClaims(t *testing.T) {
+	h := sound()
+	h.Lives[0].Killed = time.Time{}
+	h.Deliveries[0].Outcome, h.Deliveries[0].Ended = Accepted, at(400)
+	h.Slow = []Span{{Worker: "a", From: at(150), To: at(5500)}}
+
+	r := h.Check()
+
+	require.Equal(t, map[string]int{causeSlow: 1}, r.Duplicates)
+	require.Equal(t, []string{"1 claims were lost to slow statements, and at most 0 are excused"}, r.Violations)
+}

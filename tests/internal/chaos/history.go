@@ -17,6 +17,7 @@ type History struct {
 	Deliveries   []Delivery   // every call of a transport, noted outside the database that breaks
 	Lives        []Life       // every worker process
 	Outages      []Span       // when a worker could not reach the database, or all could not
+	Slow         []Span       // statements that took long, whatever the reason
 	Stalls       []Span       // when a worker says that it got no time to run, for whatever reason
 	Timeout      time.Duration
 	TableSize    int64 // of the outbox at the end, with its indexes, in bytes

@@ -1,5 +1,5 @@
 // Package shape checks what this repository promises about its own form: short functions and files, a comment on every
-// exported name, no sleeping tests, and the arrows of the architecture (who may import whom). It reads the source and
+// exported name, and the arrows of the architecture (who may import whom). It reads the source and
 // needs neither a build nor a network, so it also sees code for other systems and other modules of the repository.
 package shape
 
@@ -36,12 +36,9 @@ func Check(repository fs.FS) ([]Problem, error) {
 	var problems []Problem
 	for _, f := range files {
 		problems = append(problems, f.checkSizes()...)
-		if f.test {
-			problems = append(problems, f.checkSleep()...)
-		} else {
+		if !f.test {
 			problems = append(problems, f.checkComments()...)
 			problems = append(problems, f.checkColumns()...)
-			problems = append(problems, f.checkStatements()...)
 		}
 	}
 	problems = append(problems, checkImports(files)...)

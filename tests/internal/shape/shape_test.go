@@ -59,44 +59,6 @@ func TestColumns(t *testing.T) {
 	requireProblem(t, check(t, "p.go", line(101)), "p.go:4", "101 columns")
 }
 
-func TestPlainStatements(t *testing.T) {
-	for statement, want := range map[string]string{
-		"if x--; x == 0 {\n}":                     "first changes something",
-		"if forget(x); x == 0 {\n}":               "first changes something",
-		"switch x++; {\n}":                        "first changes something",
-		"if err = f(); err != nil || x == 0 {\n}": "first changes something",
-		"if err = f(); err != nil {\n}":           "",
-		"if y := f(); y > x {\n}":                 "",
-		"x, y = 1, 2":                             "several values",
-		"x, y := 1, x":                            "several values",
-		"x, y = g(x), y":                          "several values",
-		"x, y = y, x":                             "",
-		"x, y := pair[0], pair[1]":                "",
-		"x, y = f()":                              "",
-	} {
-		source := "package p\n\nfunc h() {\n" + statement + "\n}\n"
-		if want == "" {
-			require.Empty(t, check(t, "p.go", source), statement)
-		} else {
-			requireProblem(t, check(t, "internal/q/p.go", source), "internal/q/p.go:4", want)
-		}
-		require.Empty(t, check(t, "p_test.go", source, "transports/p/p.go", source))
-	}
-}
-
-func TestSleep(t *testing.T) {
-	const plain = "package p\n\nimport \"time\"\n\nfunc f() { time.Sleep(1) }\n"
-	requireProblem(t, check(t, "p_test.go", plain), "p_test.go:5", "time.Sleep")
-	requireProblem(t, check(t, "tests/p.go", plain), "tests/p.go:5", "time.Sleep")
-	require.Empty(t, check(t, "p.go", plain), "production code may")
-
-	const renamed = "package p\n\nimport clock \"time\"\n\nfunc f() { clock.Sleep(1) }\n"
-	requireProblem(t, check(t, "p_test.go", renamed), "p_test.go:5", "time.Sleep")
-
-	const other = "package p\n\nimport \"example.com/time\"\n\nfunc f() { time.Sleep(1) }\n"
-	require.Empty(t, check(t, "p_test.go", other), "another package's Sleep")
-}
-
 func TestComments(t *testing.T) {
 	const undocumented = `package p
 

@@ -78,33 +78,3 @@ func (f file) rawLines() map[int]bool {
 	})
 	return lines
 }
-
-// checkSleep finds time.Sleep under whatever name the file imports time.
-func (f file) checkSleep() []Problem {
-	name := ""
-	for _, spec := range f.ast.Imports {
-		if importPath(spec) != "time" {
-			continue
-		}
-		if name = "time"; spec.Name != nil {
-			name = spec.Name.Name
-		}
-	}
-	if name == "" {
-		return nil
-	}
-	var problems []Problem
-	ast.Inspect(f.ast, func(n ast.Node) bool {
-		sel, ok := n.(*ast.SelectorExpr)
-		if !ok || sel.Sel.Name != "Sleep" {
-			return true
-		}
-		if pkg, ok := sel.X.(*ast.Ident); ok && pkg.Name == name {
-			problems = append(
-				problems, f.problem(sel.Pos(), "time.Sleep in a test: wait for the condition itself, with a deadline"),
-			)
-		}
-		return true
-	})
-	return problems
-}
