@@ -114,7 +114,7 @@ rabbitmq() {
 	from_apt rabbitmq-server
 	erlang=$tree/usr/lib/erlang
 	if [ -f "$erlang/bin/erl" ]; then # Erlang is not installed
-		sed -i "s#/usr/lib/erlang#$erlang#" "$erlang/bin/erl"
+		sed -i "s#/usr/lib/erlang#$erlang#" "$erlang/bin/erl" "$erlang"/erts-*/bin/erl
 		ln -s "$erlang"/erts-*/bin/epmd "$home/bin"
 	fi
 	for program in rabbitmq-server rabbitmqctl; do

@@ -80,37 +80,6 @@ func TestC08_EachMessageIsDeliveredOnceByFourProcesses(t *testing.T) {
 	require.Equal(t, 1000, r.Count("status = 'sent' AND attempts = 1 AND lease_token IS NULL AND lease_owner IS NULL"))
 }
 
-func TestTwoProcessesDrainABacklogExactlyOnce(t *testing.T) {
-	t.Parallel()
-	const backlog = 5000
-	r := rig.New(t)
-	var receipts []outbox.Receipt
-	for range 5 {
-		receipts = append(receipts, r.Enqueue(backlog/5, outbox.Message{})...)
-	}
-	j := rig.NewJournal(t)
-	var processes []*workerProcess
-	for n := range 2 {
-		processes = append(processes, startWorker(r, workerConfig{
-			Journal: j.Path(), Owner: fmt.Sprintf("worker-%d", n), BatchSize: 100, Concurrency: 20,
-			Poll: 50 * time.Millisecond,
-		}))
-	}
-
-	r.Await("the backlog sent", func() bool { return r.Count("status = 'sent'") == backlog })
-	for _, c := range processes {
-		c.stop()
-	}
-
-	j.RequireOnceEach(t, receipts)
-	require.Equal(t, backlog, r.Count("status = 'sent' AND attempts = 1"))
-	shares := map[string]int{}
-	for _, e := range j.Events(t) {
-		shares[e.Who]++
-	}
-	require.Len(t, shares, 2, "both had a share")
-}
-
 func TestClaimsNeverOverlap(t *testing.T) {
 	t.Parallel()
 	const claimers, batch, backlog = 8, 50, 300

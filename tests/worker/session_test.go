@@ -22,30 +22,29 @@ func TestC27_NoTransactionIsOpenDuringADelivery(t *testing.T) {
 	const application = "worker under watch"
 	r := rig.New(t)
 	r.Enqueue(3, outbox.Message{})
-	j := rig.NewJournal(t)
+	j, gate := rig.NewJournal(t), rig.NewGate(t, rig.Accept)
 	stop := r.Start(r.Processor(r.Open(
 		rig.Setting("application_name", application), rig.Setting("idle_in_transaction_session_timeout", "1s"),
 	),
 		outbox.ProcessorConfig{
-			Transports:   map[string]outbox.Transport{rig.Orders: j.Transport("worker", slow(3*time.Second))},
+			Transports:   map[string]outbox.Transport{rig.Orders: j.Transport("worker", gate.Send)},
 			PollInterval: 100 * time.Millisecond,
 		}))
 	r.Await("the deliveries have begun", func() bool { return len(j.Begun(t)) == 3 })
 	pids := backends(r, application, "true")
 	require.NotEmpty(t, pids)
 
-	looks := 0
-	for ; len(j.Events(t)) < 6; looks++ {
+	for range 100 { // twice the timeout for idle transactions, at least
 		require.Empty(
 			t,
 			backends(
 				r, application, "state LIKE 'idle in transaction%' OR state = 'idle' AND backend_xmin IS NOT NULL",
 			),
 		)
-		rig.Pass(10 * time.Millisecond)
+		rig.Pass(20 * time.Millisecond)
 	}
 
-	require.Greater(t, looks, 50, "looked all along")
+	gate.Open()
 	r.Await("sent", func() bool { return r.Count("status = 'sent' AND attempts = 1") == 3 })
 	require.Subset(t, backends(r, application, "true"), pids, "no backend was killed")
 	stop()
