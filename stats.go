@@ -77,7 +77,7 @@ type TopicStats struct {
 	Held bool `json:"held"`
 	// HeldUntil is when delivery is tried again. Nil: an operator paused the topic until [Resume].
 	HeldUntil *time.Time `json:"held_until"`
-	// HeldReason is paused, rate_limited, breaker_open or refused.
+	// HeldReason is the reason for the hold; see [LaneState].
 	HeldReason policy.HoldReason `json:"held_reason"`
 	// HeldTenants counts the tenants that are held separately; see [Lanes]. Their due messages
 	// count as Scheduled.

@@ -178,8 +178,8 @@ func reasonText(r policy.HoldReason) string {
 		return "Rate limited by the provider"
 	case policy.HoldBreakerOpen:
 		return "Stopped, because the provider fails"
-	case policy.HoldRefused:
-		return "Stopped, because the provider refuses every message"
+	case "refused":
+		return "Stopped by an older worker after a streak of refusals"
 	}
 	return string(r)
 }

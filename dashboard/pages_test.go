@@ -206,7 +206,7 @@ func TestMessagesInPages(t *testing.T) {
 	h, db := open(t, Options{})
 	enqueue(t, db, 130, outbox.Message{Topic: "email,with comma"})
 	enqueue(t, db, 130, outbox.Message{Topic: "sms"})
-	deliver(t, db, "sms", "worker", policy.Failure{Category: policy.CategoryNumber})
+	deliver(t, db, "sms", "worker", policy.Failure{Category: policy.CategoryTemplate})
 	for _, q := range []string{"", "status=pending", "status=rejected&topic=sms"} {
 		seen := map[any]bool{}
 		next := "/messages?" + q

@@ -145,7 +145,8 @@ func (b *backlog) observe(ctx context.Context, o metric.Observer) error {
 // observeHold reports 0 or 1 for every reason, so that an alert ends when the hold ends.
 func (b *backlog) observeHold(o metric.Observer, s outbox.TopicStats, own metric.ObserveOption) {
 	for _, reason := range []policy.HoldReason{
-		policy.HoldPaused, policy.HoldRateLimited, policy.HoldBreakerOpen, policy.HoldRefused,
+		policy.HoldPaused, policy.HoldRateLimited, policy.HoldBreakerOpen,
+		"refused", // set by workers of earlier versions
 	} {
 		var held int64
 		if s.Held && s.HeldReason == reason {

@@ -24,8 +24,8 @@ const (
 // provider has accepted another message.
 //
 // Only failures of the categories network, timeout, credentials and billing count; see
-// [Category.Provider]. Refused messages count by themselves, also without a breaker; see
-// [Refusals]. The zero value is no breaker.
+// [Category.Provider]. Refused messages never open it; see [Refusals]. The zero value is no
+// breaker.
 type Breaker struct {
 	// Failures is the number of consecutive failures that open the breaker, 1 to 1000. Zero: no
 	// breaker.
@@ -86,36 +86,43 @@ func spread(wait time.Duration, random float64) time.Duration {
 	return wait + time.Duration(random*float64(wait)/10)
 }
 
-// maxRefusals is the number of recipients that a provider must refuse in a row, for the same
-// reason, to be considered out of order.
+// maxRefusals is the length of a streak of refusals from which the account is suspected.
 const maxRefusals = 10
 
-// Refusals are the permanent refusals of a lane since its last success. Providers refuse every
-// message if an account or a sender is at fault, often with the code of a bad recipient. If the
-// provider refuses ten different recipients in a row with the same category and code, the lane is
-// held, and its messages stay pending. The zero value is a lane without refusals.
+// Refusals is a streak of permanent refusals with the same category and code. If an account or a
+// sender is at fault, providers refuse every message, often with the code for a bad recipient. From
+// the tenth refusal of a streak, the processor therefore retries refused messages with the normal
+// backoff. A streak never delays other messages, and ends when the provider accepts one. The zero
+// value is an empty streak.
 type Refusals struct {
 	category   Category
 	code       string
+	count      int
 	recipients map[string]bool
 }
 
-// Add adds the outcome of a refused message, and reports whether the provider refuses every
-// message. A refusal with another category or code starts a new row. Messages without a recipient
-// do not count, nor do those that the application suppressed or that may have been sent.
+// Add adds the outcome of a refused message, and reports whether the streak has reached ten. A
+// refusal with another category or code starts a new streak. Each recipient counts once, and so
+// does each message without a recipient. Add ignores messages that may have been sent, and the
+// categories template, payload and suppressed, which say nothing about the account.
 func (r *Refusals) Add(o Outcome, recipient string) (all bool) {
-	if recipient == "" || o.Category == CategorySuppressed || o.Unknown {
+	if o.Unknown || o.Category == CategoryTemplate || o.Category == CategoryPayload ||
+		o.Category == CategorySuppressed {
 		return false
 	}
 	if r.recipients == nil || r.category != o.Category || r.code != o.Code {
-		*r = Refusals{o.Category, o.Code, map[string]bool{}}
+		*r = Refusals{category: o.Category, code: o.Code, recipients: map[string]bool{}}
 	}
-	r.recipients[recipient] = true
-	return len(r.recipients) >= maxRefusals
+	if r.count < maxRefusals && (recipient == "" || !r.recipients[recipient]) {
+		r.recipients[recipient] = true
+		r.count++
+	}
+	return r.count >= maxRefusals
 }
 
-// Spare returns the outcome of a refused message while the provider refuses every message. It stays
-// pending, as after a fault of the account, and the attempt is not counted.
+// Spare returns o as a pending outcome with an uncounted attempt, as after a fault of the account.
+//
+// Deprecated: The processor retries refused messages with the normal backoff; see [Refusals].
 func Spare(o Outcome, random float64) Outcome {
 	return Outcome{
 		Status: StatusPending, Delay: leastDelay(CategoryCredentials, random), Uncounted: true,
@@ -123,9 +130,10 @@ func Spare(o Outcome, random float64) Outcome {
 	}
 }
 
-// SpareProbe is like [Spare], for the probe after a hold. Its attempt is counted, and its next one
-// waits for the backoff, so that other messages become the probe. If the recipients are at fault
-// and not the account, the message is therefore rejected when it has no attempts left.
+// SpareProbe is like [Spare], but counts the attempt and waits at least for the backoff. After the
+// last attempt it returns o.
+//
+// Deprecated: The processor retries refused messages with the normal backoff; see [Refusals].
 func SpareProbe(o Outcome, attempt, maxAttempts int, b Backoff, random float64) Outcome {
 	if attempt >= maxAttempts {
 		return o

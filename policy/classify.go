@@ -159,7 +159,8 @@ type Failure struct {
 	Scope Scope
 	// OutcomeUnknown means that the provider may have accepted the message, as after a timeout.
 	OutcomeUnknown bool
-	// Unattempted means that the provider was not called. The attempt is not counted.
+	// Unattempted means that the provider was not called. The attempt of a transient failure is not
+	// counted. A permanent failure rejects the message, and is no part of a streak of [Refusals].
 	Unattempted bool
 	// Err is the cause, for the application's own logs. The outbox never logs it, and stores its
 	// text only through ProcessorConfig.ErrorText.

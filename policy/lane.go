@@ -11,8 +11,13 @@ const (
 	HoldPaused      HoldReason = "paused"       // an operator paused the lane
 	HoldRateLimited HoldReason = "rate_limited" // the provider asked for a wait
 	HoldBreakerOpen HoldReason = "breaker_open" // the provider failed too often in a row
-	HoldRefused     HoldReason = "refused"      // the provider refuses every message; see Refusals
 )
+
+// HoldRefused is the hold that workers of earlier versions set after a streak of refusals. It ends
+// after about a minute, with the next attempt.
+//
+// Deprecated: Refusals do not hold a lane; see [Refusals].
+const HoldRefused HoldReason = "refused"
 
 // MaxHold is the longest time for which one answer of a provider can hold a lane.
 const MaxHold = time.Hour
@@ -26,9 +31,13 @@ const (
 	ProviderWorks    ProviderState = "works"     // it answered, even if it refused this message
 	ProviderLimits   ProviderState = "limits"    // it asked for a wait
 	ProviderFails    ProviderState = "fails"     // it fails for every message
-	ProviderRefuses  ProviderState = "refuses"   // it refuses every message; see Refusals
 	ProviderNotAsked ProviderState = "not_asked" // the attempt did not reach it
 )
+
+// ProviderRefuses means that the provider refuses every message.
+//
+// Deprecated: [AnswerOf] never returns it, and it does not hold a lane; see [Refusals].
+const ProviderRefuses ProviderState = "refuses"
 
 // Answer is what one attempt reveals about the lane of its message.
 type Answer struct {
@@ -65,8 +74,8 @@ func AnswerOf(err error) Answer {
 	return a
 }
 
-// About returns what the answer means for the lane of the given scope. If the provider limits,
-// fails or refuses one tenant, it still works for the topic. If it does so for the whole topic, the
+// About returns what the answer means for the lane of the given scope. If the provider limits or
+// fails for one tenant, it still works for the topic. If it does so for the whole topic, the
 // answer reveals nothing about the tenant.
 func (a Answer) About(s Scope) Answer {
 	switch {
@@ -103,9 +112,6 @@ func (l Lane) Next(a Answer, probe bool, b Breaker, random float64) Lane {
 		return l
 	case a.Provider == ProviderLimits:
 		return l.hold(spread(min(a.Wait, MaxHold), random), probe)
-	case a.Provider == ProviderRefuses && (probe || l.Reason == ""),
-		l.Reason == HoldRefused && probe && a.Provider != ProviderWorks:
-		return Lane{Reason: HoldRefused, Left: spread(accountDelay, random)}
 	case probe:
 		return l.afterProbe(a.Provider, b, random)
 	case l.Reason != "":

@@ -182,21 +182,26 @@ func TestRefusals(t *testing.T) {
 	var r policy.Refusals
 	require.False(t, add(&r, refused, 1, 9))
 	require.False(t, add(&r, refused, 1, 9), "the same recipients")
-	require.False(t, r.Add(refused, ""), "a message to nobody")
 	require.True(t, add(&r, refused, 10, 10))
+
+	r = policy.Refusals{}
+	for i := 1; i <= 11; i++ {
+		require.Equal(t, i >= 10, r.Add(refused, ""), "messages without a recipient")
+	}
 
 	r = policy.Refusals{}
 	other := refused
 	other.Code = "551"
 	require.False(t, add(&r, refused, 1, 9))
 	require.False(t, add(&r, other, 10, 10))
-	require.False(t, add(&r, refused, 11, 19), "another code begins a new row")
+	require.False(t, add(&r, refused, 11, 19), "another code begins a new streak")
 	unsure := refused
 	unsure.Unknown = true
 	require.False(t, add(&r, unsure, 20, 40), "they may have been sent")
-	suppressed := refused
-	suppressed.Category = policy.CategorySuppressed
-	require.False(t, add(&r, suppressed, 20, 40), "the application's own decision")
+	for _, c := range []policy.Category{policy.CategorySuppressed, policy.CategoryTemplate, policy.CategoryPayload} {
+		require.False(t, add(&r, policy.Outcome{Status: policy.StatusRejected, Category: c}, 20, 40), c)
+	}
+	require.True(t, add(&r, refused, 20, 20), "ignored failures do not end the streak")
 }
 
 func TestSpare(t *testing.T) {
@@ -210,18 +215,11 @@ func TestSpare(t *testing.T) {
 	require.Equal(t, refused, policy.SpareProbe(refused, 4, 4, b, 0.5))
 }
 
-// A lane that is held for refusals ends its hold only when the provider accepts a message.
-func TestALaneThatIsRefused(t *testing.T) {
-	refuses := policy.Answer{Provider: policy.ProviderRefuses}
-	held := policy.Lane{Reason: policy.HoldRefused, Left: time.Minute}
-	require.Equal(t, held, policy.Lane{}.Next(refuses, false, policy.Breaker{}, 0))
-	waits := held
-	waits.Left = time.Second
-	require.Equal(t, waits, waits.Next(refuses, false, policy.Breaker{}, 0), "a late answer")
-	for _, p := range []policy.ProviderState{policy.ProviderRefuses, policy.ProviderFails, ""} {
-		require.Equal(t, held, waits.Next(policy.Answer{Provider: p}, true, policy.Breaker{}, 0), p)
+// A hold for refusals that an earlier version has stored ends with its probe.
+func TestAStoredHoldForRefusalsLapses(t *testing.T) {
+	for _, p := range []policy.ProviderState{policy.ProviderWorks, policy.ProviderFails, "refuses", ""} {
+		answer := policy.Answer{Provider: p}
+		require.Zero(t, policy.Lane{Reason: "refused"}.Next(answer, true, policy.Breaker{}, 0), p)
+		require.Zero(t, policy.Lane{}.Next(answer, false, policy.Breaker{}, 0), p)
 	}
-	require.Zero(t, waits.Next(policy.Answer{Provider: policy.ProviderWorks}, true, policy.Breaker{}, 0))
-	tenant := policy.Answer{Provider: policy.ProviderRefuses, Scope: policy.ScopeTenant}
-	require.Equal(t, policy.ProviderWorks, tenant.About(policy.ScopeTopic).Provider)
 }

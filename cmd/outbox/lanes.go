@@ -48,8 +48,8 @@ var lanesCommand = command{
 	does: "list the topics and tenants that are held, and why",
 	body: `
 REASON is paused (by an operator), rate_limited (the provider asked for a wait), breaker_open (the
-provider failed too often in a row) or refused (it refused ten recipients in a row for the same
-reason). When UNTIL has passed, one message goes first, and its outcome decides. JSON is an array
+provider failed too often in a row) or refused (an older worker saw ten refusals in a
+row). When UNTIL has passed, one message goes first, and its outcome decides. JSON is an array
 of {topic, tenant_id, type, reason, until, note}; until is null if the pause lasts until
 "outbox resume".`,
 	example: "outbox lanes",

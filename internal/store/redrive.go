@@ -1,7 +1,6 @@
 package store
 
 import (
-	"context"
 	"encoding/json"
 	"slices"
 	"time"
@@ -142,20 +141,6 @@ func delay(before int64, rate float64) int64 {
 		return 0
 	}
 	return int64(float64(before) / rate * 1e6)
-}
-
-// Revive makes rejected records pending again, and returns their ids. It skips records that are not
-// rejected, or that another transaction has locked.
-func (q *Queue) Revive(ctx context.Context, ids []int64) (revived []int64, err error) {
-	err = q.engine.chunk(q.session(ctx), func(db *gorm.DB) (err error) {
-		rejected := []condition{q.withIDs(ids), {"status = 'rejected'", nil}}
-		revived, err = q.engine.lock(q.Store, q.where(db, rejected))
-		if err == nil {
-			_, err = q.revive(db, revived, 0, 0)
-		}
-		return err
-	})
-	return revived, err
 }
 
 // revive makes locked dead records pending again. done is the number of records that came before.

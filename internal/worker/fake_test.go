@@ -561,18 +561,6 @@ func (r *fakeRecord) write(o store.Outcome) {
 	}
 }
 
-func (f *fakeStore) Revive(_ context.Context, ids []int64) (revived []int64, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, id := range ids {
-		if r := f.records[id]; r.status == policy.StatusRejected {
-			r.status, r.Attempt, r.DueAt = policy.StatusPending, 0, time.Now()
-			revived = append(revived, id)
-		}
-	}
-	return revived, nil
-}
-
 func (f *fakeStore) Results(_ context.Context, outcomes []store.Outcome) (map[int64]store.WriteResult, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

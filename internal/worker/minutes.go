@@ -12,8 +12,8 @@ import (
 const (
 	// minutesInterval is the time between two writes of the attempts by minute.
 	minutesInterval = 10 * time.Second
-	// minutesRest is the pause after a write that failed. The role may lack a right, which is no
-	// reason to fill the log of the server.
+	// minutesRest is the pause after the database rejected a write. The role may lack a privilege,
+	// which is no reason to fill the log of the server.
 	minutesRest = 10 * time.Minute
 	// minutesTimeout limits a write, so that it delays the end of Run only a little.
 	minutesTimeout = time.Second
@@ -97,7 +97,7 @@ func (m *minutes) write(ctx context.Context, to Store) time.Duration {
 	}
 	ctx, cancel := context.WithTimeout(ctx, minutesTimeout)
 	defer cancel()
-	if to.AddMinutes(ctx, counts) != nil {
+	if store.RefusesStatement(to.AddMinutes(ctx, counts)) {
 		return minutesRest
 	}
 	return minutesInterval

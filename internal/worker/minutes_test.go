@@ -13,6 +13,36 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// failingMinutes is a store whose first write of the counts fails.
+type failingMinutes struct {
+	*fakeStore
+	err error
+}
+
+func (f *failingMinutes) AddMinutes(ctx context.Context, counts []store.MinuteStats) (err error) {
+	if err, f.err = f.err, nil; err != nil {
+		return err
+	}
+	return f.fakeStore.AddMinutes(ctx, counts)
+}
+
+// Only a write that the database rejects, as for a missing privilege, delays the next one.
+func TestMinutesAreWrittenAfterAFailedWrite(t *testing.T) {
+	for err, writes := range map[error]int{errDown: 1, refusal("40P01"): 1, refusal("42501"): 0} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &failingMinutes{newFakeStore(), err}
+			var m minutes
+			end := m.begin(t.Context(), f)
+			for range 2 {
+				m.count("orders", policy.StatusSent)
+				elapse(minutesInterval + time.Second)
+			}
+			end()
+			require.Len(t, f.written(), writes, err)
+		})
+	}
+}
+
 // TestAttemptsAreCountedByMinute checks that a delivery writes no counts itself, and that none are
 // missing at the end of Run.
 func TestAttemptsAreCountedByMinute(t *testing.T) {

@@ -34,91 +34,113 @@ func rejecting(refuses func(c *store.Claim) bool) *sendLog {
 	}}
 }
 
-// The provider refuses every message for an hour, with the code of a bad message. No message ends.
-func TestAWrongKeyRejectsNoMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeStore()
-		f.add("orders", 500)
-		f.addressed()
-		var wrong atomic.Bool
-		wrong.Store(true)
-		log := rejecting(func(*store.Claim) bool { return wrong.Load() })
-		cfg := testConfig()
-		var lines func() []string
-		cfg.Logger, lines = logLines()
-		cfg.PollInterval = 10 * time.Second
-		cfg.Send = log.send
-		runWorker(t, cfg, f)
-		elapse(time.Second)
-		require.Equal(t, policy.HoldRefused, f.lane("orders", "").Reason)
-		require.Equal(t, 500, f.count(policy.StatusPending), "those before the tenth are pending again")
-		require.Contains(t, strings.Join(lines(), "\n"), "the provider refuses the account")
-		held := time.Now()
-		elapse(time.Hour)
-		require.LessOrEqual(t, log.since(held), 61, "one message goes first, each minute")
-		require.Equal(t, 500, f.count(policy.StatusPending))
-		for _, r := range f.snapshot() {
-			require.LessOrEqual(t, r.Attempt, 1, "only those that went first have used one")
+// refusing starts a worker for n messages with distinct recipients and 16 attempts each. prepare,
+// if not nil, changes each record first.
+func refusing(t *testing.T, n int, log *sendLog, prepare func(*fakeRecord)) (_ *fakeStore, lines func() []string) {
+	f := newFakeStore()
+	f.add("orders", n)
+	f.addressed()
+	for _, r := range f.records {
+		r.MaxAttempts = 16
+		if prepare != nil {
+			prepare(r)
 		}
-		wrong.Store(false)
-		elapse(2 * time.Minute)
-		require.Equal(t, 500, f.count(policy.StatusSent))
-		require.Zero(t, f.heldLanes())
-	})
+	}
+	cfg := testConfig()
+	cfg.Logger, lines = logLines()
+	cfg.Concurrency, cfg.PollInterval, cfg.Send = 1, 5*time.Second, log.send
+	runWorker(t, cfg, f)
+	return f, lines
 }
 
-// A list has many bad recipients, and they are in a row. They end, and the others are sent.
-func TestBadRecipientsInARowEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeStore()
-		f.add("orders", 300)
-		f.addressed()
-		bad := func(c *store.Claim) bool { return c.ID > 100 && c.ID <= 130 }
-		cfg := testConfig()
-		cfg.PollInterval = 10 * time.Second
-		cfg.Send = rejecting(bad).send
-		runWorker(t, cfg, f)
-		elapse(time.Hour)
-		require.Equal(t, 270, f.count(policy.StatusSent))
-		elapse(2 * time.Hour)
-		require.Equal(t, 30, f.count(policy.StatusRejected), "each after its three attempts")
-	})
+// mostAttempts returns the highest number of attempts that a record has used.
+func (f *fakeStore) mostAttempts() (most int) {
+	for _, r := range f.snapshot() {
+		most = max(most, r.Attempt)
+	}
+	return most
 }
 
-func TestFewRefusalsHoldNothing(t *testing.T) {
+// For ten minutes the provider refuses every message, with the code for a bad one.
+func TestAWrongSenderRejectsOnlyTheFirstNine(t *testing.T) {
 	for name, c := range map[string]struct {
-		recipient func(id int64) string
-		refuses   func(c *store.Claim) bool
-		rejected  int
+		acceptedFirst int64
+		prepare       func(*fakeRecord)
 	}{
-		"every tenth": {
-			func(id int64) string { return fmt.Sprint(id) }, func(c *store.Claim) bool { return c.ID%10 == 0 }, 10,
+		"from the start":     {},
+		"after 50 successes": {acceptedFirst: 50},
+		"without recipients": {prepare: func(r *fakeRecord) { r.Recipient = "" }},
+		"after a restart":    {prepare: func(r *fakeRecord) { r.Attempt = 1 }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var fixed atomic.Bool
+				log := rejecting(func(m *store.Claim) bool { return m.ID > c.acceptedFirst && !fixed.Load() })
+				f, lines := refusing(t, 200, log, c.prepare)
+				elapse(10 * time.Minute)
+				require.Equal(t, 9, f.count(policy.StatusRejected))
+				require.InDelta(t, 5, f.mostAttempts(), 1, "attempts are counted and back off")
+				require.Zero(t, f.heldLanes())
+				require.Contains(t, strings.Join(lines(), "\n"), "check the account and sender")
+				fixed.Store(true)
+				elapse(30 * time.Minute)
+				require.Equal(t, 191, f.count(policy.StatusSent))
+			})
+		})
+	}
+}
+
+// Good messages are sent at once, and each bad one is rejected after at most one retry.
+func TestRefusalsDelayNoOtherMessage(t *testing.T) {
+	first := func(id int64) bool { return id <= 100 }
+	bounce := policy.Failure{Category: policy.CategoryNumber, Code: "550"}
+	for name, c := range map[string]struct {
+		bad      func(id int64) bool // true for 100 of 200
+		err      policy.Failure
+		prepare  func(*fakeRecord)
+		attempts int
+	}{
+		"broken template": {first, policy.Failure{Category: policy.CategoryTemplate}, nil, 1},
+		"bad payload":     {first, policy.Failure{Category: policy.CategoryPayload}, nil, 1},
+		"malformed addresses": {
+			first, policy.Failure{Category: policy.CategoryNumber, Unattempted: true}, nil, 1,
 		},
-		"one recipient": {func(int64) string { return "ana" }, func(*store.Claim) bool { return true }, 100},
-		"no recipients": {func(int64) string { return "" }, func(*store.Claim) bool { return true }, 100},
-		"nine in a row": {
-			func(id int64) string { return fmt.Sprint(id) }, func(c *store.Claim) bool { return c.ID > 91 }, 9,
+		"scattered bad addresses": {func(id int64) bool { return id%2 == 0 }, bounce, nil, 1},
+		"one bad address":         {first, bounce, func(r *fakeRecord) { r.Recipient = "ana" }, 1},
+		"a list of bad addresses": {first, bounce, nil, 2},
+		"tenants that answer 410": {
+			first, policy.Failure{Category: policy.CategoryRejected, Code: "gone"},
+			func(r *fakeRecord) { r.TenantID = fmt.Sprint("tenant-", (r.ID-1)/10) }, 2,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFakeStore()
-				f.add("orders", 100)
-				for id, r := range f.records {
-					r.Recipient = c.recipient(id)
-				}
-				cfg := testConfig()
-				cfg.Concurrency = 1
-				cfg.PollInterval = 10 * time.Second
-				cfg.Send = rejecting(c.refuses).send
-				runWorker(t, cfg, f)
-				elapse(time.Minute)
-				require.Equal(t, c.rejected, f.count(policy.StatusRejected), "at once")
-				require.Equal(t, 100-c.rejected, f.count(policy.StatusSent))
+				f, _ := refusing(t, 200, &sendLog{work: 5 * time.Millisecond, answer: func(m *store.Claim) error {
+					if c.bad(m.ID) {
+						return c.err
+					}
+					return nil
+				}}, c.prepare)
+				elapse(2 * time.Second)
+				require.Equal(t, 100, f.count(policy.StatusSent))
 				require.Zero(t, f.heldLanes())
+				elapse(time.Minute)
+				require.Equal(t, 100, f.count(policy.StatusRejected))
+				require.Equal(t, c.attempts, f.mostAttempts())
 			})
 		})
 	}
+}
+
+// The provider accepts nothing, so the messages use all their attempts.
+func TestTheLastRefusalIsFinal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := rejecting(func(*store.Claim) bool { return true })
+		f, _ := refusing(t, 30, log, func(r *fakeRecord) { r.MaxAttempts = 3 })
+		elapse(5 * time.Minute)
+		require.Equal(t, 30, f.count(policy.StatusRejected))
+		require.Equal(t, 3, f.mostAttempts())
+	})
 }
 
 // The provider no longer recognises repeats of messages that it may have sent. They are not sent again.
@@ -135,26 +157,5 @@ func TestWhatMayHaveBeenSentStaysRejected(t *testing.T) {
 		elapse(time.Minute)
 		require.Equal(t, 100, f.count(policy.StatusRejected))
 		require.Zero(t, f.heldLanes())
-	})
-}
-
-// One tenant's account is locked. The others deliver.
-func TestOneTenantsAccountIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeStore()
-		f.add("orders", 100)
-		f.addressed()
-		for id, r := range f.records {
-			r.TenantID = fmt.Sprint("tenant-", id%2)
-		}
-		cfg := testConfig()
-		cfg.PollInterval = 10 * time.Second
-		cfg.Send = rejecting(func(c *store.Claim) bool { return c.TenantID == "tenant-1" }).send
-		runWorker(t, cfg, f)
-		elapse(time.Minute)
-		require.Equal(t, 50, f.count(policy.StatusSent))
-		require.Equal(t, 50, f.count(policy.StatusPending))
-		require.Equal(t, policy.HoldRefused, f.lane("orders", "tenant-1").Reason)
-		require.Empty(t, f.lane("orders", "").Reason)
 	})
 }

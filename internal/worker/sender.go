@@ -39,10 +39,12 @@ func (s *sender) report(ctx context.Context, o outcome, v Verdict, took time.Dur
 	if o.attempt != nil {
 		s.shared.notify(ctx, o.event(EventAttempted))
 	}
-	all := v.Category.Account() || v.answer.Provider == policy.ProviderRefuses
-	if all && s.accounts.due(c.Topic) {
+	if (v.Category.Account() || v.spared) && s.accounts.due(c.Topic) {
 		text := "outbox: the provider refuses the account, messages of the topic wait"
-		if v.Category == policy.CategoryCredentials { // nobody may have been asked
+		switch {
+		case v.spared:
+			text = "outbox: many messages refused for the same reason, check the account and sender"
+		case v.Category == policy.CategoryCredentials: // nobody may have been asked
 			text = "outbox: credentials are missing or wrong, messages of the topic wait"
 		}
 		s.shared.cfg.Logger.ErrorContext(ctx, text,

@@ -23,7 +23,7 @@ var holdChecks = []check{
 	{"of a tenant is held when the provider refuses the tenant", checkHoldTenant},
 	{"of a tenant goes on at once when the first message is accepted", checkTenantGoesOn},
 	{"stops while the provider fails", checkBreaker},
-	{"stops while the provider refuses every recipient", checkRefused},
+	{"is not held when the provider refuses every recipient", checkRefused},
 	{"has a rate", checkRate},
 	{"has a rate for each tenant", checkTenantRate},
 	{"forgets the rates of idle tenants", checkIdleTenants},
@@ -178,22 +178,18 @@ func checkRefused(t *testing.T, db *gorm.DB) {
 	}
 	enqueue(t, db, ms...)
 	p := newProcessor(t, db, cfg)
-	p.ProcessOnce(context.Background())
-	require.Equal(t, []outbox.LaneState{{Lane: lane, Reason: policy.HoldRefused}}, heldLanes(t, db))
-	for _, r := range records(t, db) {
-		require.Equal(t, outbox.StatusPending, r.Status, "also the nine that were rejected first")
-		require.Zero(t, r.Attempts)
-		require.Contains(t, explain(t, db, r.ID), "refuses one recipient after another")
-	}
-	requireSummary(t, outbox.Summary{}, p.ProcessOnce(context.Background()))
-	outboxtest.Elapse(t, db, 2*time.Minute)
-	requireSummary(t, outbox.Summary{Claimed: 1, Retried: 1}, p.ProcessOnce(context.Background()))
+	round := func() outbox.Summary { return p.ProcessOnce(context.Background()) }
+	requireSummary(t, outbox.Summary{Claimed: 13, Rejected: 9, Retried: 4}, round())
+	require.Empty(t, heldLanes(t, db))
+	requireSummary(t, outbox.Summary{}, round())
+	outboxtest.Elapse(t, db, time.Hour)
+	requireSummary(t, outbox.Summary{Claimed: 4, Retried: 4}, round())
 
 	answer = nil
-	outboxtest.Elapse(t, db, 2*time.Minute)
-	requireSummary(t, outbox.Summary{Claimed: 1, Sent: 1}, p.ProcessOnce(context.Background()))
-	require.Empty(t, heldLanes(t, db))
-	requireSummary(t, outbox.Summary{Claimed: 12, Sent: 12}, p.ProcessOnce(context.Background()))
+	enqueue(t, db, mail("new"))
+	requireSummary(t, outbox.Summary{Claimed: 1, Sent: 1}, round())
+	outboxtest.Elapse(t, db, time.Hour)
+	requireSummary(t, outbox.Summary{Claimed: 4, Sent: 4}, round())
 }
 
 func checkRate(t *testing.T, db *gorm.DB) {

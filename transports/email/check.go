@@ -86,7 +86,9 @@ func (m Message) check() error {
 	}
 	switch {
 	case size > MaxSize:
-		return &policy.Failure{Category: policy.CategoryRejected, Code: "too_large"}
+		return &policy.Failure{
+			Category: policy.CategoryRejected, Code: "too_large", Unattempted: true,
+		}
 	case !utf8.ValidString(m.Subject) || !utf8.ValidString(m.HTML) || !utf8.ValidString(m.Text):
 		return unfit("invalid_utf8", nil)
 	case hasControl(m.Subject) || hasControl(m.From) || hasControl(m.ReplyTo):

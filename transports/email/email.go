@@ -164,7 +164,7 @@ func (t *transport) prepare(ctx context.Context, d outbox.Delivery) (Email, Mess
 	to, err := parseAddress(d.Recipient)
 	if err != nil {
 		return Email{}, Message{}, &policy.Failure{
-			Category: policy.CategoryNumber, Code: "malformed_address", Err: err,
+			Category: policy.CategoryNumber, Code: "malformed_address", Unattempted: true, Err: err,
 		}
 	}
 	m, err := t.rendered(ctx, d)

@@ -146,6 +146,7 @@ func TestSendRefusesRecipients(t *testing.T) {
 			d.Recipient = recipient
 			_, err := transport.Send(context.Background(), d)
 			requireFailure(t, err, policy.CategoryNumber, "malformed_address")
+			require.True(t, policy.FailureOf(err).Unattempted)
 			require.Empty(t, sender.sent)
 			if len(recipient) > 3 {
 				require.NotContains(t, errors.Unwrap(err).Error(), recipient)

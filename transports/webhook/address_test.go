@@ -90,7 +90,8 @@ func TestURLs(t *testing.T) {
 		"https://hooks.invalid:99999999999999999999": "port_not_allowed", "https://hooks.invalid:22": "port_not_allowed",
 	} {
 		err := send(t, transport, recipient)
-		require.Equal(t, policy.Failure{Category: policy.CategoryRejected, Code: code}, failure(t, err), recipient)
+		want := policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: true}
+		require.Equal(t, want, failure(t, err), recipient)
 		require.Equal(t, policy.Permanent, policy.Classify(err))
 	}
 	require.Empty(t, e.received())

@@ -102,7 +102,7 @@ func percentEncode(s string) string {
 
 // refused returns the permanent failure of a message that is not sent.
 func refused(code string) error {
-	return &policy.Failure{Category: policy.CategoryRejected, Code: code}
+	return &policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: true}
 }
 
 // panicked returns an error with the type of a recovered value. The value itself may be private.

@@ -234,7 +234,8 @@ func TestMessageID(t *testing.T) {
 		d := delivery(e.URL)
 		d.MessageID = id
 		_, err := transport.Send(context.Background(), d)
-		require.Equal(t, policy.Failure{Category: policy.CategoryRejected, Code: "bad_message_id"}, failure(t, err), id)
+		want := policy.Failure{Category: policy.CategoryRejected, Code: "bad_message_id", Unattempted: true}
+		require.Equal(t, want, failure(t, err), id)
 	}
 	require.Empty(t, e.received())
 }

@@ -110,7 +110,9 @@ func (t transport) Send(ctx context.Context, d outbox.Delivery) (string, error) 
 func recipientOf(d outbox.Delivery) (Message, error) {
 	m := Message{Reference: d.Reference(), ProviderKey: d.ProviderKey, Attempt: d.Attempt}
 	if !m.address(d.Recipient) {
-		return m, &policy.Failure{Category: policy.CategoryNumber, Code: "invalid_number"}
+		return m, &policy.Failure{
+			Category: policy.CategoryNumber, Code: "invalid_number", Unattempted: true,
+		}
 	}
 	return m, nil
 }
@@ -141,6 +143,7 @@ func (t transport) credentials(ctx context.Context, d outbox.Delivery) (Credenti
 	case found == nil:
 		return Credentials{}, &policy.Failure{
 			Category: policy.CategoryCredentials, Class: policy.Permanent, Code: "no_credentials",
+			Unattempted: true,
 		}
 	}
 	if err := found.Validate(); err != nil {

@@ -292,6 +292,7 @@ func TestRecipient(t *testing.T) {
 			f := failure(t, err)
 			require.Equal(t, policy.CategoryNumber, f.Category)
 			require.Equal(t, "invalid_number", f.Code)
+			require.True(t, f.Unattempted)
 			require.Equal(t, policy.Permanent, policy.Classify(err))
 			require.Empty(t, got.messages)
 		})

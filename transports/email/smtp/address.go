@@ -19,7 +19,9 @@ func withASCIIDomains(e email.Email) (email.Email, error) {
 		return e, misconfigured("from_domain")
 	}
 	if e.To, ok = asciiDomain(e.To); !ok {
-		return e, &policy.Failure{Category: policy.CategoryNumber, Code: "malformed_address"}
+		return e, &policy.Failure{
+			Category: policy.CategoryNumber, Code: "malformed_address", Unattempted: true,
+		}
 	}
 	if e.ReplyTo, ok = asciiDomain(e.ReplyTo); !ok {
 		return e, &policy.Failure{Category: policy.CategoryTemplate, Code: "reply_to"}
@@ -81,7 +83,9 @@ func withoutUTF8(e email.Email) error {
 	case !isASCII(e.From.Address):
 		return misconfigured("from_smtputf8_missing")
 	case !isASCII(e.To.Address):
-		return &policy.Failure{Category: policy.CategoryNumber, Code: "smtputf8_missing"}
+		return &policy.Failure{
+			Category: policy.CategoryNumber, Code: "smtputf8_missing", Unattempted: true,
+		}
 	case !isASCII(e.ReplyTo.Address):
 		return &policy.Failure{Category: policy.CategoryTemplate, Code: "reply_to_smtputf8_missing"}
 	default:
