@@ -3,6 +3,7 @@ package transport
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -199,6 +200,14 @@ func (d *resendDouble) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case known && first != body:
 		w.WriteHeader(http.StatusConflict)
 		_, _ = io.WriteString(w, `{"name":"invalid_idempotent_request"}`)
+	case strings.HasSuffix(r.URL.Path, "/batch"):
+		var mails []json.RawMessage
+		_ = json.Unmarshal(read, &mails) // a bad body gets no ids, which fails the test
+		ids := make([]map[string]string, len(mails))
+		for i := range ids {
+			ids[i] = map[string]string{"id": fmt.Sprintf("mail %d of %s", i, key)}
+		}
+		_ = json.NewEncoder(w).Encode(map[string]any{"data": ids})
 	default:
 		_, _ = fmt.Fprintf(w, `{"id":"mail of %s"}`, key)
 	}
