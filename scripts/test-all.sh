@@ -12,8 +12,9 @@ export CGO_ENABLED=1 CGO_CFLAGS=-O0
 GOFLAGS="$(go env GOFLAGS) -race '-gcflags=modernc.org/...=-d=checkptr=0'"
 export GOFLAGS="$GOFLAGS '-gcflags=modernc.org/sqlite/lib=-race=false -d=checkptr=0'"
 
-# The longest come first. make test-install and make lint run the two that are left out.
+# The longest come first, and tests/api last because it needs the others compiled. make test-install
+# and make lint run the two packages that are left out.
 # shellcheck disable=SC2046 # one word per package
 go test -vet=off -p "${PACKAGES:-4}" -parallel "${TESTS:-4}" -timeout "${TIMEOUT:-15m}" "$@" \
-	./tests/worker ./tests/dashboard ./transports/amqp ./tests/contract/... \
-	$(go list work | grep -v -e /tests/install -e /tests/internal/shape)
+	./tests/worker ./tests/dashboard ./transports/amqp ./tests/contract/... ./tests/chaos \
+	$(go list work | grep -v -e /tests/api -e /tests/install -e /tests/internal/shape) ./tests/api

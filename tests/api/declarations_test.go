@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"go/ast"
 	"go/constant"
@@ -16,9 +15,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -33,15 +30,12 @@ var modules = []string{
 // declarations returns the exported API of all modules. It reads what the compiler exports, so that
 // a new way to write the same type changes nothing.
 func declarations(t *testing.T) (all []string) {
-	var group sync.WaitGroup
-	errs := make([]error, len(modules))
-	found := make([][]*types.Package, len(modules))
-	for i, module := range modules {
-		group.Go(func() { found[i], errs[i] = load(filepath.Join(root, module)) })
+	var packages []*types.Package
+	for _, module := range modules { // one at a time, or each would compile what they share
+		found, err := load(filepath.Join(root, module))
+		require.NoError(t, err)
+		packages = append(packages, found...)
 	}
-	group.Wait()
-	require.NoError(t, errors.Join(errs...))
-	packages := slices.Concat(found...)
 	for _, p := range packages {
 		all = append(all, describe(p)...)
 	}

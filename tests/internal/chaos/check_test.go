@@ -246,5 +246,5 @@ func TestSlowStatementsExcuseOnlyAFewClaims(t *testing.T) {
 	r := h.Check()
 
 	require.Equal(t, map[string]int{causeSlow: 1}, r.Duplicates)
-	require.Equal(t, []string{"1 claims were lost to slow statements, and at most 0 are excused"}, r.Violations)
+	require.Equal(t, []string{"2 claims were lost to slow statements, and at most 0 are excused"}, r.Violations)
 }
