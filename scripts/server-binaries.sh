@@ -71,7 +71,7 @@ postgres() {
 		from_conda "postgresql${version:+=$version}"
 		return
 	fi
-	from_apt postgresql
+	from_apt '?reverse-depends(?exact-name(postgresql)) ?name(^postgresql-[0-9]+$)' # the default version
 	for program in "$tree"/usr/lib/postgresql/*/bin/*; do
 		wrap "$program"
 	done
