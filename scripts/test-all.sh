@@ -15,6 +15,6 @@ export GOFLAGS="$GOFLAGS '-gcflags=modernc.org/sqlite/lib=-race=false -d=checkpt
 # The longest come first, and tests/api last because it needs the others compiled. make test-install
 # and make lint run the two packages that are left out.
 # shellcheck disable=SC2046 # one word per package
-go test -vet=off -p "${PACKAGES:-4}" -parallel "${TESTS:-4}" -timeout "${TIMEOUT:-15m}" "$@" \
+go test -vet=off -p "${PACKAGES:-3}" -parallel "${TESTS:-4}" -timeout "${TIMEOUT:-15m}" "$@" \
 	./tests/worker ./tests/dashboard ./transports/amqp ./tests/contract/... ./tests/chaos \
 	$(go list work | grep -v -e /tests/api -e /tests/install -e /tests/internal/shape) ./tests/api

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/dashboard"
@@ -135,10 +136,11 @@ func drillFlood(r *rig.Rig, page *browser.Page, home string) {
 	page.Visit(home + "cancel?topic=orders&tenant=flood")
 	page.Fill("Type 30000", "30000")
 	page.Click("Cancel")
-	r.Await("the end of the operation", func() bool { return r.Count("status = 'cancelled'") == 30_000 })
+	rig.AwaitZero(r, "the cancellation", func() int { return 30_000 - r.Count("status = 'cancelled'") })
 }
 
 func drillDisk(r *rig.Rig, page *browser.Page, home string) {
+	cutoff := time.Now().Add(-30*24*time.Hour - time.Minute)
 	old := r.Count("coalesce(sent_at, dead_at) < now() - interval '30 days'")
 	require.Greater(page, old, 100_000)
 	page.Visit(home)
@@ -150,8 +152,9 @@ func drillDisk(r *rig.Rig, page *browser.Page, home string) {
 	require.InDelta(page, old, n, float64(old), "a count that takes long stops")
 	page.Fill("Type "+counted, counted)
 	page.Click("Purge")
-	r.Await("the end of the purge", func() bool {
-		return r.Count("coalesce(sent_at, dead_at) < now() - interval '30 days 1 minute'") == 0
+	rig.AwaitZero(r, "the purge", func() int {
+		rig.Pass(200 * time.Millisecond) // each count reads the table, and competes with the purge
+		return r.Count("coalesce(sent_at, dead_at) < ?", cutoff)
 	})
 	require.Greater(page, r.Count("true"), 100_000, "younger ones stay")
 }

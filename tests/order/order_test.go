@@ -46,9 +46,7 @@ func testOrder(t *testing.T, r *rig.Rig, messages int, now string) {
 	run.produce()
 	cancel()
 	disturbing.Wait()
-	for left := run.Count(unfinished); left > 0; left = run.Count(unfinished) {
-		run.Await("the next message to finish", func() bool { return run.Count(unfinished) < left })
-	}
+	rig.AwaitZero(t, "the deliveries", func() int { return run.Count(unfinished) })
 	for _, p := range processes {
 		run.stop(p)
 	}

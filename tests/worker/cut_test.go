@@ -60,16 +60,19 @@ func (b *backlog) claimable() int {
 }
 
 // requireLive fails when records are claimable and nothing is delivered for far longer than a
-// worker may rest.
+// worker may rest. It counts its own queries, at least rig.Tick apart, instead of seconds, so that
+// a busy machine slows the test as much as the worker.
 func (b *backlog) requireLive(stop func() bool) {
 	b.Helper()
-	sent, since := b.sent.Load(), time.Now()
+	const limit = int((20*cutPoll + 2*time.Second) / rig.Tick)
+	sent, idle := b.sent.Load(), 0
 	b.Await("the end of a drain", func() bool {
 		b.Helper()
 		if now := b.sent.Load(); now != sent || b.claimable() == 0 {
-			sent, since = now, time.Now()
+			sent, idle = now, 0
 		}
-		require.Less(b, time.Since(since), 20*cutPoll+2*time.Second, "records are due and nothing is sent")
+		idle++
+		require.Less(b, idle, limit, "records are due and nothing is sent")
 		return stop()
 	})
 }

@@ -60,3 +60,12 @@ func WaitsForLock(t testing.TB, db *gorm.DB) {
 		return err == nil && waiting > 0
 	})
 }
+
+// AwaitZero waits until a count of remaining work is zero. It fails only if the count stops falling,
+// so large jobs may take as long as the machine needs.
+func AwaitZero(t testing.TB, what string, remaining func() int) {
+	t.Helper()
+	for left := remaining(); left > 0; left = remaining() {
+		Await(t, "progress of "+what, func() bool { return remaining() < left })
+	}
+}
