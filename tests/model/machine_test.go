@@ -303,6 +303,9 @@ func (m *machine) look(t *rapid.T) {
 		s, recent := want[r.topic], r.created == m.oracle.now
 		if recent {
 			s.Recent++
+			if r.reported == string(outbox.ReportBounced) {
+				s.RecentBounced++
+			}
 		}
 		if r.status == outbox.StatusPending && r.attempts > 0 {
 			s.Retrying++

@@ -13,8 +13,8 @@ import (
 
 // modelTerms are how many runs of the model each engine gets by default, and how many steps they
 // have on average: some seconds' worth. Thousands are a matter of RAPID_CHECKS=5000, or of
-// -rapid.checks=5000.
-var modelTerms = map[string]string{"checks": "12", "steps": "60"}
+// -rapid.checks=5000. The seed is fixed; RAPID_SEED=0 draws one.
+var modelTerms = map[string]string{"checks": "12", "steps": "60", "seed": "1"}
 
 // TestModel plays random sequences of everything that can happen to messages, and holds the outbox
 // against the oracle after each step. A sequence that fails is shrunk, printed with its seed, and
