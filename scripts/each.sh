@@ -1,32 +1,23 @@
 #!/bin/sh
-# each.sh [-j N] [-x DIR]... COMMAND...: runs the command in every module of the repository, with the
+# each.sh [-x DIR]... COMMAND...: runs the command in every module of the repository, with the
 # other modules as they are here and with the dependencies that users get. It continues after a
 # failure and fails at the end.
-# -j runs it in N modules at a time, and prints the output of a module when it has ended. -x skips a
-# module and prints that it does.
+# -x skips a module and prints that it does.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 
-jobs=1
 left_out=
-while :; do
-	case "${1-}" in
-	-j) jobs=$2 ;;
-	-x) left_out="$left_out $2" ;;
-	*) break ;;
-	esac
+while [ "${1-}" = -x ]; do
+	left_out="$left_out $2"
 	shift 2
 done
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-trap 'rm -rf "$tmp"; kill 0' INT # or the modules in the background would go on
+trap 'exit 130' INT
 
-# The modules with the most tests come first, so that none of them is left at the end.
-modules=$(find . -name go.mod -not -path '*/.*/*' -not -path '*/testdata/*' | while read -r file; do
-	dir=${file%/go.mod}
-	echo "$(find "$dir" -name '*_test.go' | wc -l) ${dir#./}"
-done | sort -k1,1nr -k2 | sed 's/^ *[0-9]* //')
+modules=$(find . -name go.mod -not -path '*/.*/*' -not -path '*/testdata/*' |
+	sed -e 's#/go.mod$##' -e 's#^\./##' | sort)
 
 # workspace DIR: prints the workspace for a module: itself, and the others in place of the versions
 # that it requires. go.work would also raise its dependencies to the highest that any module needs.
@@ -62,28 +53,9 @@ run() {
 	(cd "$dir" && GOWORK=$work "$@") || echo "$dir" >>"$tmp/failed"
 }
 
-# work COMMAND...: runs the command in each module that no other worker has taken.
-work() {
-	for module in $modules; do
-		taken=$tmp/module-$(echo "$module" | tr / -)
-		mkdir "$taken" 2>/dev/null || continue
-		if [ "$jobs" = 1 ]; then
-			run "$module" "$@"
-			continue
-		fi
-		run "$module" "$@" >"$taken/log" 2>&1
-		until mkdir "$tmp/printing" 2>/dev/null; do sleep 1; done
-		cat "$taken/log"
-		rmdir "$tmp/printing"
-	done
-}
-
-worker=0
-while [ "$worker" -lt "$jobs" ]; do
-	work "$@" &
-	worker=$((worker + 1))
+for module in $modules; do
+	run "$module" "$@"
 done
-wait
 
 if [ -e "$tmp/failed" ]; then
 	echo "failed in $(paste -s -d ' ' "$tmp/failed"): $*" >&2
