@@ -2,11 +2,122 @@ package outbox_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
+
+// The payloads of the messages. A change that consumers would not understand needs a new type.
+type (
+	OrderPlacedV1 struct {
+		OrderID int64 `json:"order_id"`
+	}
+	OrderPaidV1 struct {
+		OrderID int64 `json:"order_id"`
+		Cents   int64 `json:"cents"`
+	}
+)
+
+// Validate is called before a payment is written to the outbox.
+func (p OrderPaidV1) Validate() error {
+	if p.Cents <= 0 {
+		return errors.New("cents must be above 0")
+	}
+	return nil
+}
+
+// Producers and consumers use the same variables, so the compiler checks the payloads of both.
+var (
+	OrderPlaced = outbox.Define[OrderPlacedV1]("orders", "order_placed.v1")
+	OrderPaid   = outbox.Define[OrderPaidV1]("orders", "order_paid.v1")
+)
+
+// A message type is defined once. Producers enqueue its payload, and consumers handle it.
+func ExampleDefine() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		_, err := OrderPlaced.Enqueue(tx, OrderPlacedV1{OrderID: 7}, outbox.Message{OrderingKey: "order:7"})
+		return err
+	})
+	err := db.Transaction(func(tx *gorm.DB) error {
+		_, err := OrderPaid.Enqueue(tx, OrderPaidV1{OrderID: 7})
+		return err
+	})
+	fmt.Println(err)
+
+	reserve := func(_ context.Context, placed OrderPlacedV1, _ outbox.Delivery) error {
+		fmt.Println("reserve the goods of order", placed.OrderID)
+		return nil
+	}
+	processor, _ := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"orders": OrderPlaced.Handle(reserve)},
+	})
+	fmt.Println(processor.ProcessOnce(context.Background()))
+	// Output:
+	// outbox: invalid: Payload: cents must be above 0
+	// reserve the goods of order 7
+	// claimed 1, sent 1
+}
+
+// One topic can carry several types of messages, each with a handler of its own.
+func ExampleMux() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.EnqueueAll(tx, []outbox.Message{
+			OrderPlaced.Message(OrderPlacedV1{OrderID: 7}),
+			OrderPaid.Message(OrderPaidV1{OrderID: 7, Cents: 1250}),
+			{Topic: "orders", Type: "order_paid.v2"},
+		})
+		return err
+	})
+
+	orders, err := outbox.Mux(
+		OrderPlaced.Handle(func(_ context.Context, placed OrderPlacedV1, _ outbox.Delivery) error {
+			fmt.Println("reserve the goods of order", placed.OrderID)
+			return nil
+		}),
+		OrderPaid.Handle(func(_ context.Context, paid OrderPaidV1, _ outbox.Delivery) error {
+			fmt.Println("ship order", paid.OrderID, "for", paid.Cents, "cents")
+			return nil
+		}),
+	)
+	if err != nil {
+		panic(err)
+	}
+	processor, _ := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"orders": orders},
+	})
+	fmt.Println(processor.ProcessOnce(context.Background()))
+	why, _ := outbox.Explain(db, 3)
+	fmt.Println(why[:len("Record 3 of topic orders was rejected")])
+	// Unordered output:
+	// reserve the goods of order 7
+	// ship order 7 for 1250 cents
+	// claimed 3, sent 2, rejected 1
+	// Record 3 of topic orders was rejected
+}
+
+// During a deploy, old workers may meet types that only newer workers know. This Fallback leaves
+// such messages for a later attempt.
+func ExampleFallback() {
+	orders, _ := outbox.Mux(
+		OrderPlaced.Handle(func(context.Context, OrderPlacedV1, outbox.Delivery) error { return nil }),
+		outbox.Fallback(outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+			return "", &policy.Failure{Code: "no_handler"} // transient, because it has no category
+		})),
+	)
+	_, err := orders.Send(context.Background(), outbox.Delivery{Topic: "orders", Type: "order_paid.v2"})
+	fmt.Println(err, policy.Classify(err))
+	// Output: outbox: delivery failed: unknown/no_handler transient
+}
 
 // Reservation is a row of the warehouse, the service that receives the orders.
 type Reservation struct{ OrderID int64 }
@@ -38,4 +149,40 @@ func ExampleMessageType_Consume() {
 	// error: <nil>
 	// error: <nil>
 	// reservations: 1
+}
+
+func ExampleConsumeOnce() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+
+	// At-least-once delivery may deliver a message twice. The function runs only once.
+	for range 2 {
+		_ = db.Transaction(func(tx *gorm.DB) error {
+			ran, err := outbox.ConsumeOnce(tx, "credits", "01930000-0000-7000-8000-000000000000",
+				func(tx *gorm.DB) error {
+					fmt.Println("granting credits")
+					return nil
+				})
+			fmt.Println("ran", ran)
+			return err
+		})
+	}
+	// Output:
+	// granting credits
+	// ran true
+	// ran false
+}
+
+func ExamplePurgeConsumed() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.ConsumeOnce(tx, "credits", "message-1", func(*gorm.DB) error { return nil })
+		return err
+	})
+	purged, err := outbox.PurgeConsumed(db, 90*24*time.Hour)
+	fmt.Println(purged, err)
+	// Output: 0 <nil>
 }

@@ -250,3 +250,21 @@ func (r *Record) AfterFind(*gorm.DB) error {
 	}
 	return nil
 }
+
+// PastAttempt is an entry in the History of a [Record]. The history starts with the first failed
+// attempt. Attempts that were not counted are not included.
+type PastAttempt struct {
+	// At is when the outcome was recorded, by the database clock.
+	At time.Time `json:"at"`
+	// Attempt is the number of the attempt, from 1. A redrive restarts at 1.
+	Attempt int `json:"attempt"`
+	// Status is sent, pending (to be retried), rejected or failed. It is processing if the worker
+	// never reported an outcome.
+	Status Status `json:"status"`
+	// Category is empty when sent.
+	Category policy.Category `json:"category"`
+	// Code may be empty.
+	Code string `json:"code"`
+	// Owner is the processor that made the attempt; see ProcessorConfig.Owner.
+	Owner string `json:"owner"`
+}

@@ -3,6 +3,9 @@ package outbox
 import (
 	"context"
 	"encoding/json"
+	"math/rand/v2"
+	"sync"
+	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
 )
@@ -48,4 +51,130 @@ func Handle[T any](handler func(ctx context.Context, v T, d Delivery) error) Tra
 		}
 		return "", handler(ctx, v, d)
 	})
+}
+
+// Limit returns a transport that calls t at a limited rate: at most perSecond sends start per
+// second in this process, evenly spaced. [TopicConfig].Rate is a limit for all processes together.
+//
+// If the provider still answers with a [policy.Failure] of category rate_limited and a RetryAfter,
+// all messages wait that long, unless RetryAlone is set. The processor also holds the topic in all
+// processes; see [Lanes].
+//
+// A message that would wait longer than half of its Timeout is released instead: it returns to the
+// table, its attempt is not counted, and it is due again when it can be sent. Waiting messages
+// occupy slots of Concurrency, so use a separate Processor for a topic with a low rate. A message
+// that t refuses without calling the provider still counts towards the rate.
+//
+// Limit returns [ErrInvalid] if t is nil or perSecond is not between 0.001 and 1,000,000.
+// NewProcessor cannot check this, because a wrapper may hide the Limit.
+func Limit(t Transport, perSecond float64) (Transport, error) {
+	switch {
+	case isNil(t):
+		return nil, invalid("the transport given to Limit is nil")
+	case !(perSecond >= minRate && perSecond <= maxRate): // also NaN
+		return nil, invalid(
+			"the rate given to Limit is %v, must be %v to %v a second", perSecond, minRate, maxRate,
+		)
+	}
+	return &limited{transport: t, rate: perSecond}, nil
+}
+
+type limited struct {
+	transport Transport
+	rate      float64
+
+	mu    sync.Mutex
+	next  time.Time // earliest start of the next send
+	until time.Time // end of the wait that the provider asked for
+}
+
+// Send calls the transport when the rate allows it.
+func (l *limited) Send(ctx context.Context, d Delivery) (string, error) {
+	if err := l.admit(ctx); err != nil {
+		return "", err
+	}
+	id, err := l.transport.Send(ctx, d)
+	l.obey(err)
+	return id, err
+}
+
+// admit waits until a send may start. It checks again after each wait, because the provider may
+// have asked for a longer wait in the meantime.
+func (l *limited) admit(ctx context.Context) error {
+	for reserved := false; ; reserved = true {
+		wait, ok := l.reserve(ctx, reserved)
+		if !ok {
+			return notYet(wait)
+		}
+		if wait <= 0 {
+			return nil
+		}
+		pause(ctx, wait)
+		if ctx.Err() != nil {
+			return notYet(0)
+		}
+	}
+}
+
+// reserve takes the next slot, unless one is already reserved, and returns the wait until then. ok
+// is false if the wait is too long for the deadline of ctx.
+func (l *limited) reserve(ctx context.Context, reserved bool) (wait time.Duration, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	start := later(now, l.until)
+	if !reserved {
+		start = later(start, l.next)
+	}
+	wait = start.Sub(now)
+	if deadline, bounded := ctx.Deadline(); ctx.Err() != nil ||
+		bounded && wait > deadline.Sub(now)/2 {
+		return wait, false
+	}
+	if !reserved {
+		l.next = start.Add(time.Duration(float64(time.Second) / l.rate))
+	}
+	return wait, true
+}
+
+// later returns the later of two times.
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// notYet returns the failure that releases a message. It adds a random delay, so that messages
+// released together do not return together.
+func notYet(wait time.Duration) error {
+	spread := time.Duration(rand.Float64() * float64(min(wait, time.Minute)) / 4)
+	return &policy.Failure{
+		Category: policy.CategoryRateLimited, Code: "held_back", RetryAfter: wait + spread,
+		Unattempted: true,
+	}
+}
+
+// maxHalt is the longest time for which one answer of the provider stops all sends.
+const maxHalt = time.Hour
+
+// obey stores the wait that the provider asked for.
+func (l *limited) obey(err error) {
+	f, _ := policy.AsFailure(err)
+	if err == nil || f.Category != policy.CategoryRateLimited || f.RetryAfter <= 0 || f.RetryAlone {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.until = later(l.until, time.Now().Add(min(f.RetryAfter, maxHalt)))
+}
+
+// pause waits for d or until ctx ends.
+func pause(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
 }

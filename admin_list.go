@@ -1,0 +1,304 @@
+package outbox
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/store"
+	"gorm.io/gorm"
+)
+
+// ListOptions selects the records that [List] returns.
+type ListOptions struct {
+	Filter Filter // Limit is the page size: 1 to 1000; zero: 50
+	After  Record // last record of the previous page; zero: first page
+	Reveal bool   // include payload, headers and recipient, which are empty otherwise
+}
+
+// List returns one page of records. To list all records, use Filter{All: true}.
+//
+// The order depends on the Statuses of the filter:
+//
+//   - only pending or processing: by topic, then by due time, earliest first
+//   - only rejected, failed, cancelled or expired: last ended first
+//   - anything else: newest first
+//
+// To get the next page, set After to the last record of the current page. Changes between two pages
+// do not cause other records to be skipped or repeated, even if the last record itself has changed
+// or been deleted.
+//
+// A page is fast in a table of any size if the filter has one of the first two kinds of Statuses,
+// IDs, an IdempotencyKey or a MessageID, or selects sent records by time. For other filters, List
+// scans from the newest record down, which is slow if few records match. IDFrom limits the scan.
+func List(db *gorm.DB, o ListOptions) ([]Record, error) {
+	return Plugin{}.List(db, o)
+}
+
+// List is like the function [List], for the plugin's table.
+func (p Plugin) List(db *gorm.DB, o ListOptions) ([]Record, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return nil, err
+	}
+	return in.list(db, o)
+}
+
+// GetOptions are the options of [Get].
+type GetOptions struct {
+	Reveal bool // include payload, headers and recipient, which are empty otherwise
+}
+
+// Get returns one record. The error wraps gorm.ErrRecordNotFound if there is none.
+func Get(db *gorm.DB, id int64, o GetOptions) (Record, error) { return Plugin{}.Get(db, id, o) }
+
+// Get is like the function [Get], for the plugin's table.
+func (p Plugin) Get(db *gorm.DB, id int64, o GetOptions) (Record, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return Record{}, err
+	}
+	return in.get(db, id, o.Reveal)
+}
+
+// Count returns the number of records that match a filter, up to its Limit. For example, it shows
+// how many records [Redrive] or [Cancel] would affect. It reads every record that it counts.
+func Count(db *gorm.DB, f Filter) (int64, error) { return Plugin{}.Count(db, f) }
+
+// Count is like the function [Count], for the plugin's table.
+func (p Plugin) Count(db *gorm.DB, f Filter) (int64, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return 0, err
+	}
+	selection, err := in.selection(f)
+	if err != nil {
+		return 0, err
+	}
+	n, err := in.store.Count(db, selection, f.Limit)
+	return n, wrap("count", err)
+}
+
+const (
+	defaultPage = 50
+	maxPage     = 1000
+)
+
+func (in *installation) list(db *gorm.DB, o ListOptions) ([]Record, error) {
+	setDefault(&o.Filter.Limit, defaultPage)
+	if o.Filter.MessageID != "" {
+		o.Filter.Limit = 1 // the scan ends at the message
+	}
+	selection, err := in.selection(o.Filter)
+	switch {
+	case err != nil:
+		return nil, err
+	case o.Filter.Limit > maxPage:
+		return nil, invalid("filter: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
+	}
+	after, err := o.position(selection)
+	if err != nil {
+		return nil, err
+	}
+	var records []Record
+	err = in.store.List(db, &records, selection, after, o.Filter.Limit, o.Reveal)
+	return records, wrap("list", err)
+}
+
+// position returns the position of the last record of the previous page in the order of the list.
+func (o ListOptions) position(f store.Filter) (store.Position, error) {
+	last := store.Position{ID: o.After.ID, Topic: o.After.Topic, DueAt: o.After.DueAt}
+	if o.After.DeadAt != nil {
+		last.DeadAt = *o.After.DeadAt
+	}
+	switch {
+	case last.ID < 0:
+		return last, invalid("After: its ID is %d, must be that of a record", last.ID)
+	case last.ID > 0 && (f.Unfinished() && last.Topic == "" || f.Unsent() && last.DeadAt.IsZero()):
+		return last, invalid(
+			"After: record %d does not belong to a page of this filter; start with the first page",
+			last.ID,
+		)
+	}
+	return last, nil
+}
+
+func (in *installation) get(db *gorm.DB, id int64, reveal bool) (Record, error) {
+	records, err := in.list(db, ListOptions{Filter: Filter{IDs: []int64{id}}, Reveal: reveal})
+	if err == nil && len(records) == 0 {
+		err = fmt.Errorf("outbox: record %d: %w", id, gorm.ErrRecordNotFound)
+	}
+	if err != nil {
+		return Record{}, err
+	}
+	return records[0], nil
+}
+
+// SearchOptions selects the records that [Search] returns. Text, Filter or both are required.
+type SearchOptions struct {
+	// Text is what somebody knows about a message: the id of its record, its message id, its
+	// idempotency key or its ordering key, exactly.
+	Text string
+	// Recipients also finds messages whose recipient is the Text. Recipients are personal data, so
+	// ask only for those who may see them.
+	Recipients bool
+	// Filter selects the records. Its Limit is the page size: 1 to 1000; zero: 50.
+	Filter Filter
+	// After is the Next of the previous result. Zero: the search begins.
+	After Record
+	// Reveal includes payload, headers and recipient, which are empty otherwise.
+	Reveal bool
+}
+
+// SearchResult contains the records that [Search] has found.
+type SearchResult struct {
+	// Records are the records in the order of [List].
+	Records []Record
+	// Next continues the search as the After of another call. Its ID is zero if there is nothing
+	// left to search.
+	Next Record
+	// Since is set if the search has stopped before its end. It has found all messages that were
+	// enqueued since then.
+	Since time.Time
+}
+
+// searchFor is how long a search reads the table before it returns what it has found.
+const searchFor = 500 * time.Millisecond
+
+// Search is like [List], but answers within about a second in a table of any size. If no index
+// helps, it reads from the newest record down and stops after half a second, whatever it has found.
+// The result then says how far it has come, and Next continues.
+//
+// An index on (recipient, id) or (ordering_key, id) lets it find all records at once. Each index
+// costs every message, so the outbox creates neither.
+func Search(db *gorm.DB, o SearchOptions) (SearchResult, error) { return Plugin{}.Search(db, o) }
+
+// Search is like the function [Search], for the plugin's table.
+func (p Plugin) Search(db *gorm.DB, o SearchOptions) (SearchResult, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return SearchResult{}, err
+	}
+	setDefault(&o.Filter.Limit, defaultPage)
+	o.Text = strings.TrimSpace(o.Text)
+	if o.Text != "" {
+		return in.searchText(db, o)
+	}
+	return in.search(db, o, "")
+}
+
+// search searches by the filter, and by a text that is an ordering key or a recipient.
+func (in *installation) search(
+	db *gorm.DB, o SearchOptions, text string,
+) (found SearchResult, err error) {
+	selection, err := in.selection(o.Filter)
+	switch {
+	case err != nil:
+		return found, err
+	case o.Filter.Limit > maxPage:
+		return found, invalid("search: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
+	case o.After.ID < 0:
+		return found, invalid("After: its ID is %d, must be that of a record", o.After.ID)
+	}
+	selection.Named = text
+	selection.NamedMessage = messageID(text)
+	selection.NamedRecipient = o.Recipients
+	if selection.Indexed() {
+		return in.searchIndex(db, o, selection)
+	}
+	if o.Filter.MessageID != "" {
+		o.Filter.Limit = 1
+	}
+	to, err := in.store.Search(
+		db, &found.Records, selection, o.After.ID, o.Filter.Limit, o.Reveal, searchFor,
+	)
+	switch n := len(found.Records); {
+	case n > 0 && o.Filter.MessageID != "": // no other record has it
+	case n == o.Filter.Limit:
+		found.Next = found.Records[n-1]
+	default:
+		found.Next.ID = to.Next
+		found.Since = to.Since
+	}
+	return found, wrap("search", err)
+}
+
+// searchIndex lists records that an index finds.
+func (in *installation) searchIndex(
+	db *gorm.DB, o SearchOptions, selection store.Filter,
+) (found SearchResult, err error) {
+	after, err := ListOptions{After: o.After}.position(selection)
+	if err != nil {
+		return found, err
+	}
+	err = in.store.List(db, &found.Records, selection, after, o.Filter.Limit, o.Reveal)
+	if n := len(found.Records); n == o.Filter.Limit {
+		found.Next = found.Records[n-1]
+	}
+	return found, wrap("search", err)
+}
+
+// searchText searches by a text of which it is not known what it is. The first result begins with
+// the records that have it as their id or as their idempotency key. If it is a message id, there is
+// no other record.
+func (in *installation) searchText(db *gorm.DB, o SearchOptions) (SearchResult, error) {
+	if err := checkText("Text", o.Text, maxRecipient); err != nil {
+		return SearchResult{}, err
+	}
+	if !o.Filter.selects() {
+		o.Filter.All = true
+	}
+	var first []Record
+	for _, f := range o.exact() {
+		exact := o
+		exact.Filter = f
+		found, err := in.search(db, exact, "")
+		if err != nil || f.MessageID != o.Filter.MessageID && len(found.Records) > 0 {
+			return found, err
+		}
+		first = append(first, found.Records...)
+	}
+	found, err := in.search(db, o, o.Text)
+	found.Records = slices.DeleteFunc(found.Records, func(r Record) bool {
+		return slices.ContainsFunc(first, func(f Record) bool { return f.ID == r.ID })
+	})
+	found.Records = append(first, found.Records...)
+	return found, err
+}
+
+// messageID returns a text as a message id, or nothing if it is none.
+func messageID(text string) string {
+	id, err := uuid.Parse(text)
+	if err != nil || len(text) > len(uuid.Nil.String()) { // with or without hyphens
+		return ""
+	}
+	return id.String()
+}
+
+// exact returns the filters that find the text by an index, or by the time in a message id. A
+// continued search has used them.
+func (o SearchOptions) exact() (filters []Filter) {
+	if o.After.ID != 0 {
+		return nil
+	}
+	f := o.Filter
+	f.All = false
+	if id, err := strconv.ParseInt(o.Text, 10, 64); err == nil && id > 0 && f.IDs == nil {
+		f.IDs = []int64{id}
+		filters = append(filters, f)
+		f.IDs = nil
+	}
+	if id := messageID(o.Text); id != "" && f.MessageID == "" {
+		f.MessageID = id
+		filters = append(filters, f)
+		f.MessageID = ""
+	}
+	if len([]rune(o.Text)) <= maxName && f.IdempotencyKey == "" {
+		f.IdempotencyKey = o.Text
+		filters = append(filters, f)
+	}
+	return filters
+}

@@ -1,0 +1,52 @@
+package providers
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net/http"
+	"strconv"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// FCM sends push notifications through Firebase. A message's recipient is a device token.
+type FCM struct {
+	URL    string       // https://fcm.googleapis.com/v1/projects/PROJECT/messages:send
+	Client *http.Client // must add the access token; see golang.org/x/oauth2/google
+}
+
+// Send implements outbox.Transport.
+func (f FCM) Send(ctx context.Context, d outbox.Delivery) (string, error) {
+	message := map[string]any{"token": d.Recipient, "notification": d.Payload}
+	body, err := json.Marshal(map[string]any{"message": message})
+	if err != nil {
+		return "", err
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, f.URL, bytes.NewReader(body))
+	if err != nil {
+		return "", err
+	}
+	response, err := f.Client.Do(r)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	var result struct {
+		Name  string
+		Error struct{ Details []struct{ ErrorCode string } }
+	}
+	_ = json.NewDecoder(response.Body).Decode(&result) // an error page has neither
+	if response.StatusCode == http.StatusOK {
+		return result.Name, nil
+	}
+	for _, detail := range result.Error.Details {
+		if detail.ErrorCode == "UNREGISTERED" { // the token is dead: the app was removed
+			return "", &policy.Failure{Category: policy.CategoryNumber, Code: detail.ErrorCode}
+		}
+	}
+	return "", &policy.Failure{
+		Category: policy.CategoryNetwork, Code: strconv.Itoa(response.StatusCode),
+	}
+}

@@ -1,0 +1,58 @@
+package providers
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// Twilio sends text messages through Twilio's REST API.
+type Twilio struct {
+	URL     string // https://api.twilio.com/2010-04-01/Accounts/ACCOUNT/Messages.json
+	Account string // account SID
+	Token   string // auth token
+	From    string // sender's phone number
+}
+
+// Send implements outbox.Transport. Twilio has no idempotency keys, so set TopicConfig.AtMostOnce
+// if a duplicate is worse than a loss.
+func (t Twilio) Send(ctx context.Context, d outbox.Delivery) (string, error) {
+	text, err := outbox.Decode[string](d)
+	if err != nil {
+		return "", err
+	}
+	form := url.Values{"To": {d.Recipient}, "From": {t.From}, "Body": {text}}.Encode()
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, t.URL, strings.NewReader(form))
+	if err != nil {
+		return "", err
+	}
+	r.SetBasicAuth(t.Account, t.Token)
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	var result struct {
+		SID  string
+		Code int
+	}
+	_ = json.NewDecoder(response.Body).Decode(&result) // an error page has neither
+	failure := &policy.Failure{
+		Category: policy.CategoryNetwork, Code: strconv.Itoa(response.StatusCode),
+	}
+	switch {
+	case response.StatusCode == http.StatusCreated:
+		return result.SID, nil
+	case result.Code == 21211, result.Code == 21610, result.Code == 21614:
+		// The number is invalid, has opted out, or is not a mobile number.
+		failure.Category, failure.Code = policy.CategoryNumber, strconv.Itoa(result.Code)
+	}
+	return "", failure
+}

@@ -1,0 +1,313 @@
+package outbox_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
+)
+
+func ExampleEnqueue() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+
+	// A repeated request enqueues only one message.
+	reminder := outbox.Message{
+		Topic: "email", Type: "invoice_reminder", IdempotencyKey: "invoice-7-reminder", Delay: 24 * time.Hour,
+	}
+	for range 2 {
+		_ = db.Transaction(func(tx *gorm.DB) error {
+			receipt, err := outbox.Enqueue(tx, reminder)
+			fmt.Println("record", receipt.ID, "new", receipt.New)
+			return err
+		})
+	}
+
+	// Outside a transaction, Enqueue fails and writes nothing.
+	_, err := outbox.Enqueue(db, reminder)
+	fmt.Println(errors.Is(err, outbox.ErrNoTransaction))
+
+	// An invalid message is refused before any SQL, so the transaction stays usable.
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "email", Payload: "a\x00b"})
+		fmt.Println(errors.Is(err, outbox.ErrInvalid))
+		return nil
+	})
+	// Output:
+	// record 1 new true
+	// record 1 new false
+	// true
+	// true
+}
+
+func ExampleEnqueueAll() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		receipts, err := outbox.EnqueueAll(tx, []outbox.Message{
+			{Topic: "orders", Type: "evt.order.created.v1", IdempotencyKey: "order-7"},
+			{Topic: "orders", Type: "evt.order.created.v1", IdempotencyKey: "order-8"},
+			{Topic: "orders", Type: "evt.order.created.v1", IdempotencyKey: "order-7"},
+		})
+		for _, r := range receipts {
+			fmt.Println("record", r.ID, "new", r.New)
+		}
+		return err
+	})
+	// Output:
+	// record 1 new true
+	// record 2 new true
+	// record 1 new false
+}
+
+func ExampleCancel() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(
+			tx, outbox.Message{Topic: "email", IdempotencyKey: "invoice-7-reminder", Delay: 24 * time.Hour},
+		)
+		return err
+	})
+
+	// The invoice is paid. Cancel the reminder in the same transaction.
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		withdrawn, err := outbox.Cancel(tx, outbox.Filter{IdempotencyKey: "invoice-7-reminder"})
+		fmt.Println("withdrawn", withdrawn)
+		return err
+	})
+	// Output: withdrawn 1
+}
+
+// enqueueReport runs every Monday in each process of the application.
+func enqueueReport(db *gorm.DB, monday time.Time) error {
+	return db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{
+			Topic: "email", Type: "weekly_report",
+			IdempotencyKey: "weekly_report:" + monday.Format(time.DateOnly),
+		})
+		return err
+	})
+}
+
+func ExampleEnqueue_everyMonday() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+
+	monday := time.Date(2026, time.March, 2, 8, 0, 0, 0, time.UTC)
+	for _, now := range []time.Time{monday, monday.Add(time.Second), monday.AddDate(0, 0, 7)} {
+		_ = enqueueReport(db, now)
+	}
+	reports, _ := outbox.Count(db, outbox.Filter{Topic: "email"})
+	fmt.Println(reports)
+	// Output: 2
+}
+
+// Booking has the id that the client has sent with its request.
+type Booking struct {
+	ID   string
+	Seat int
+}
+
+// createBooking answers a request that the client may send again with the same id. Its message is
+// enqueued first: the key tells a repeated request, which waits here while the first one runs. Only
+// at READ COMMITTED does it then see the booking of the first one on every database.
+func createBooking(db *gorm.DB, b Booking) (result Booking, err error) {
+	err = db.Transaction(func(tx *gorm.DB) error {
+		receipt, err := outbox.Enqueue(tx, outbox.Message{
+			Topic: "email", Type: "booking_confirmation", IdempotencyKey: "booking:" + b.ID, Payload: b,
+		})
+		if err != nil {
+			return err
+		}
+		if !receipt.New { // answer as the first time
+			return tx.Take(&result, "id = ?", b.ID).Error
+		}
+		result = b
+		return tx.Create(&result).Error
+	}, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	return result, err
+}
+
+func ExampleEnqueue_repeatedRequest() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.AutoMigrate(&Booking{})
+
+	for _, seat := range []int{12, 13} { // the second time it has no effect
+		b, err := createBooking(db, Booking{ID: "8f0c", Seat: seat})
+		fmt.Println(b.ID, b.Seat, err)
+	}
+	// Output:
+	// 8f0c 12 <nil>
+	// 8f0c 12 <nil>
+}
+
+func ExampleRevise() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+
+	var receipt outbox.Receipt
+	_ = db.Transaction(func(tx *gorm.DB) (err error) {
+		receipt, err = outbox.Enqueue(tx, outbox.Message{Topic: "email", Recipient: "ana@exmaple.test"})
+		return err
+	})
+	email := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
+		if d.Recipient != "ana@example.test" {
+			return "", policy.Failure{Category: policy.CategoryNumber, Code: "550"}
+		}
+		return "", nil
+	})
+	processor, _ := outbox.NewProcessor(
+		db, outbox.ProcessorConfig{Transports: map[string]outbox.Transport{"email": email}},
+	)
+	fmt.Println(processor.ProcessOnce(context.Background()))
+
+	// The address was mistyped. Correct it, then send the message again.
+	address := "ana@example.test"
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		revised, err := outbox.Revise(tx, receipt.ID, outbox.Revision{Recipient: &address})
+		fmt.Println("revised", revised)
+		return err
+	})
+	_, _ = outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{receipt.ID}}})
+	fmt.Println(processor.ProcessOnce(context.Background()))
+	// Output:
+	// claimed 1, rejected 1
+	// revised true
+	// claimed 1, sent 1
+}
+
+// Parcel is a business object whose events must arrive in order.
+type Parcel struct {
+	ID     int64
+	Status string
+}
+
+// Messages of one object arrive in order if its row is written before they are enqueued: the next
+// transaction that changes the object waits for this one.
+func ExampleMessage_orderingKey() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.AutoMigrate(&Parcel{})
+	_ = db.Create(&Parcel{ID: 7})
+
+	for _, status := range []string{"packed", "shipped", "delivered"} {
+		_ = db.Transaction(func(tx *gorm.DB) error {
+			if err := tx.Model(&Parcel{ID: 7}).Update("status", status).Error; err != nil {
+				return err
+			}
+			_, err := outbox.Enqueue(tx, outbox.Message{
+				Topic: "parcels", Type: "parcel." + status, OrderingKey: "parcel:7",
+			})
+			return err
+		})
+	}
+
+	processor, _ := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"parcels": outbox.TransportFunc(
+			func(_ context.Context, d outbox.Delivery) (string, error) {
+				fmt.Println(d.Type)
+				return "", nil
+			},
+		)},
+	})
+	processor.ProcessOnce(context.Background())
+	// Output:
+	// parcel.packed
+	// parcel.shipped
+	// parcel.delivered
+}
+
+// Account enqueues a message in a hook. The payload has only what the message needs.
+type Account struct {
+	ID           int64
+	Email        string
+	PasswordHash string
+}
+
+func (a *Account) AfterCreate(tx *gorm.DB) error {
+	_, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "email", Type: "welcome", Recipient: a.Email, Payload: map[string]any{"id": a.ID},
+	})
+	return err
+}
+
+// A hook of a model runs in the transaction in which GORM writes the model.
+func ExampleEnqueue_hook() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.AutoMigrate(&Account{})
+
+	_ = db.Create(&Account{Email: "ana@example.com"})
+
+	records, _ := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
+	fmt.Println(records[0].Type, records[0].Recipient, records[0].Payload)
+	// Output: welcome ana@example.com {"id":1}
+}
+
+// Invoice declares its messages: an event when it is new, and a mail when it is paid.
+type Invoice struct {
+	ID       int64
+	Customer string
+	Paid     bool
+}
+
+func (i *Invoice) OutboxMessages(
+	_ context.Context, change outbox.Change,
+) ([]outbox.Message, error) {
+	payload := map[string]any{"invoice": i.ID}
+	switch {
+	case change.Op == outbox.OpCreate:
+		return []outbox.Message{{Topic: "events", Type: "invoice.created", Payload: payload}}, nil
+	case slices.Contains(change.Columns, "paid") && i.Paid:
+		return []outbox.Message{{
+			Topic: "email", Type: "receipt", Recipient: i.Customer, Payload: payload,
+			IdempotencyKey: fmt.Sprintf("receipt:%d", i.ID),
+		}}, nil
+	}
+	return nil, nil
+}
+
+var _ outbox.Declarer = (*Invoice)(nil)
+
+func (*Invoice) DeclaresMessages(change outbox.Change) bool {
+	return change.Op == outbox.OpCreate || slices.Contains(change.Columns, "paid")
+}
+
+// GORM writes the messages in the transaction in which it writes the model.
+func ExampleDeclarer() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.AutoMigrate(&Invoice{})
+
+	invoice := Invoice{Customer: "ana@example.com"}
+	_ = db.Create(&invoice)
+	_ = db.Model(&invoice).Update("paid", true)
+	_ = db.Save(&invoice) // writes all columns: the key prevents a second receipt
+
+	records, _ := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
+	for _, r := range records {
+		fmt.Println(r.Topic, r.Type, r.Recipient)
+	}
+	// Unordered output:
+	// events invoice.created
+	// email receipt ana@example.com
+}
