@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
@@ -70,14 +71,14 @@ func (in *installation) purge(db *gorm.DB, o PurgeOptions) (int64, error) {
 
 // purgeSelection validates the options and sets the default chunk size.
 func (in *installation) purgeSelection(db *gorm.DB, o *PurgeOptions) (store.Filter, error) {
-	found := problems{}
+	found := check.Problems{}
 	f := o.Filter
 	setDefault(&o.ChunkSize, store.DefaultChunk)
-	between(&found, "ChunkSize", o.ChunkSize, 1, maxChunk)
-	found.unless(o.Before.IsZero() != (o.OlderThan == 0), "set one of Before and OlderThan")
-	found.unless(o.OlderThan >= 0, "OlderThan is %v, must be above 0", o.OlderThan)
+	check.Between(&found, "ChunkSize", o.ChunkSize, 1, maxChunk)
+	found.Unless(o.Before.IsZero() != (o.OlderThan == 0), "set one of Before and OlderThan")
+	found.Unless(o.OlderThan >= 0, "OlderThan is %v, must be above 0", o.OlderThan)
 	for _, status := range f.Statuses {
-		found.unless(status.Terminal(),
+		found.Unless(status.Terminal(),
 			"records that are %s have not ended and are never purged", status)
 	}
 	if f.Statuses == nil {
@@ -85,9 +86,9 @@ func (in *installation) purgeSelection(db *gorm.DB, o *PurgeOptions) (store.Filt
 		f.Statuses = terminalStatuses()
 	}
 	selection, err := in.personal(f)
-	found.add(err)
-	found.add(ownTransactions(db))
-	return selection, found.err("purge")
+	found.Add(err)
+	found.Add(ownTransactions(db))
+	return selection, found.Err("purge")
 }
 
 func terminalStatuses() []Status {
@@ -149,7 +150,7 @@ func (p Plugin) Redrive(db *gorm.DB, o RedriveOptions) (int64, error) {
 
 func (in *installation) redriveSelection(db *gorm.DB, o RedriveOptions) (store.Filter, error) {
 	if o.NewRecipient != "" {
-		return store.Filter{}, invalid("redrive: NewRecipient is for SendAgain; use Revise")
+		return store.Filter{}, check.Invalid("redrive: NewRecipient is for SendAgain; use Revise")
 	}
 	selection, err := in.failed(o.Filter)
 	if err == nil {
@@ -157,7 +158,7 @@ func (in *installation) redriveSelection(db *gorm.DB, o RedriveOptions) (store.F
 		err = o.Filter.onlyStatuses("Redrive sends rejected, failed and pending records", again)
 	}
 	if err == nil {
-		err = checkRate("redrive: Rate", o.Rate)
+		err = check.Rate("redrive: Rate", o.Rate)
 	}
 	if err == nil {
 		err = ownTransactions(db)
@@ -245,18 +246,19 @@ func (in *installation) sentSelection(db *gorm.DB, o RedriveOptions) (store.Filt
 		return store.Filter{}, err
 	}
 	if o.Filter.All {
-		return store.Filter{}, invalid("send again: All would repeat every message; select some")
+		return store.Filter{}, check.Invalid(
+			"send again: All would repeat every message; select some")
 	}
 	if f := o.Filter; o.NewRecipient != "" && f.IDs == nil && f.MessageID+f.Recipient == "" {
-		return store.Filter{}, invalid(
+		return store.Filter{}, check.Invalid(
 			"send again: a new recipient needs messages that are selected by id or by recipient")
 	}
 	selection, err := in.selection(o.Filter)
 	if err == nil {
-		err = checkText("NewRecipient", o.NewRecipient, maxRecipient)
+		err = check.Text("NewRecipient", o.NewRecipient, maxRecipient)
 	}
 	if err == nil {
-		err = checkRate("send again: Rate", o.Rate)
+		err = check.Rate("send again: Rate", o.Rate)
 	}
 	if err == nil {
 		err = ownTransactions(db)
@@ -291,7 +293,7 @@ func (p Plugin) Redact(db *gorm.DB, o CancelOptions) (int64, error) {
 		return 0, err
 	}
 	if o.Filter.All {
-		return 0, invalid("redact: All would empty every message; select some")
+		return 0, check.Invalid("redact: All would empty every message; select some")
 	}
 	ended := func(s Status) bool { return s != StatusProcessing }
 	if err := o.Filter.onlyStatuses("Redact leaves out what is being sent", ended); err != nil {
@@ -366,7 +368,7 @@ func (p Plugin) Remaining(db *gorm.DB, f Filter) (r Remainder, err error) {
 // is known to contain the recipient with "(hidden)": WhatsApp encodes the phone number in its ids.
 // The other fields are unchanged, so read the record without Reveal.
 func (r Record) Masked() Record {
-	if strings.HasPrefix(valueOf(r.ExternalID), "wamid.") {
+	if r.ExternalID != nil && strings.HasPrefix(*r.ExternalID, "wamid.") {
 		masked := hidden
 		r.ExternalID = &masked
 	}

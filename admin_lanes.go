@@ -3,6 +3,7 @@ package outbox
 import (
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
@@ -70,15 +71,15 @@ func (in *installation) pauseEnd(db *gorm.DB, o PauseOptions) (until time.Time, 
 // maxPause keeps the end of a pause within the range that a database can store.
 const maxPause = 100 * 365 * 24 * time.Hour
 
-func (o PauseOptions) validate() (found problems) {
+func (o PauseOptions) validate() (found check.Problems) {
 	if !o.Until.IsZero() && o.For != 0 {
-		found.addf("Until and For are both set; keep one")
+		found.Addf("Until and For are both set; keep one")
 	}
 	if o.For < 0 || o.For > maxPause {
-		found.addf("For is %v, must be above 0 and at most %v", o.For, maxPause)
+		found.Addf("For is %v, must be above 0 and at most %v", o.For, maxPause)
 	}
-	found.add(checkInstant("Until", o.Until))
-	found.add(checkText("Note", o.Note, maxName))
+	found.Add(check.Instant("Until", o.Until))
+	found.Add(check.Text("Note", o.Note, maxName))
 	return found
 }
 
@@ -146,19 +147,19 @@ func (p Plugin) Lanes(db *gorm.DB) ([]LaneState, error) {
 // laneID validates a lane. Its error includes the problems in found.
 func (in *installation) laneID(lane Lane, found ...error) (store.LaneID, error) {
 	id := store.LaneID{Topic: lane.Topic, Type: lane.Type}
-	wrong := problems(found)
-	wrong.add(checkTopicName(lane.Topic))
-	wrong.add(checkText("TenantID", lane.TenantID, maxName))
-	wrong.add(checkText("Type", lane.Type, maxName))
+	wrong := check.Problems(found)
+	wrong.Add(checkTopicName(lane.Topic))
+	wrong.Add(check.Text("TenantID", lane.TenantID, maxName))
+	wrong.Add(check.Text("Type", lane.Type, maxName))
 	if lane.TenantID != "" && lane.Type != "" {
-		wrong.addf("TenantID and Type are both set; keep one")
+		wrong.Addf("TenantID and Type are both set; keep one")
 	}
 	if lane.TenantID != "" {
 		tenant, err := in.tenant(lane.TenantID)
-		wrong.add(err)
+		wrong.Add(err)
 		id.Tenant = tenant
 	}
-	return id, wrong.err("lane")
+	return id, wrong.Err("lane")
 }
 
 // TenantRate is a rate that an operator has given a tenant; see [SetRate].
@@ -181,10 +182,10 @@ func (p Plugin) SetRate(db *gorm.DB, r TenantRate) error {
 	if err != nil {
 		return err
 	}
-	var found problems
-	found.unless(r.TenantID != "", "TenantID is empty; TopicConfig.Rate limits a whole topic")
-	found.add(checkRate("PerSecond", r.PerSecond))
-	found.add(checkText("Note", r.Note, maxName))
+	var found check.Problems
+	found.Unless(r.TenantID != "", "TenantID is empty; TopicConfig.Rate limits a whole topic")
+	found.Add(check.Rate("PerSecond", r.PerSecond))
+	found.Add(check.Text("Note", r.Note, maxName))
 	id, err := in.laneID(Lane{Topic: r.Topic, TenantID: r.TenantID}, found...)
 	if err != nil {
 		return err

@@ -1,12 +1,12 @@
 package outbox
 
 import (
-	"context"
 	"encoding/json"
 	"reflect"
-	"sync/atomic"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
+	"github.com/gorm-outbox/outbox/internal/operation"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 	"gorm.io/gorm/schema"
@@ -72,12 +72,8 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 }
 
 const (
-	// operationBeat is how often a running operation writes that it is alive.
-	operationBeat = time.Second
 	// operationLost is how long an operation must be silent to count as lost.
 	operationLost = 30 * time.Second
-	// operationEnd limits the last write of an operation, whose context may have ended.
-	operationEnd = 5 * time.Second
 
 	hidden  = "(hidden)"
 	keptIDs = 1000
@@ -96,21 +92,21 @@ func (p Plugin) BeginOperation(db *gorm.DB, o Operation) (Operation, error) {
 	if err != nil {
 		return o, err
 	}
-	var found problems
+	var found check.Problems
 	for _, field := range []struct{ name, value string }{
 		{"Action", o.Action}, {"Actor", o.Actor}, {"Note", o.Note},
 	} {
-		found.add(checkText(field.name, field.value, maxName))
+		found.Add(check.Text(field.name, field.value, maxName))
 	}
-	found.unless(o.Action != "", "Action is empty")
-	found.unless(o.State == "" || o.State == OperationFinished,
+	found.Unless(o.Action != "", "Action is empty")
+	found.Unless(o.State == "" || o.State == OperationFinished,
 		"State is %q, must be finished or empty", o.State)
-	found.add(checkRate("Rate", o.Rate))
+	found.Add(check.Rate("Rate", o.Rate))
 	if o.Filter.selects() {
 		_, err := in.selection(o.Filter)
-		found.add(err)
+		found.Add(err)
 	}
-	if err := found.err("operation"); err != nil {
+	if err := found.Err("operation"); err != nil {
 		return o, err
 	}
 	ended := o.State != ""
@@ -155,50 +151,10 @@ func (p Plugin) RunOperation(
 	if err != nil {
 		return o, err
 	}
-	ctx, cancel := context.WithCancel(contextOf(db))
-	defer cancel()
-	var done atomic.Int64
-	beaten := make(chan struct{})
-	go func() {
-		defer close(beaten)
-		in.beat(ctx, db, o.ID, &done, cancel)
-	}()
-	o.Done, err = do(db.WithContext(ctx), done.Store)
-	switch {
-	case err == nil:
-		o.State = OperationFinished
-	case ctx.Err() != nil:
-		o.State = OperationStopped
-	default:
-		o.State = OperationFailed
-	}
-	cancel()
-	<-beaten
-	last, stop := context.WithTimeout(context.WithoutCancel(contextOf(db)), operationEnd)
-	defer stop()
-	// After an error, the operation counts as lost.
-	_, _ = in.store.UpdateOperation(db.WithContext(last), o.ID, o.Done, string(o.State))
+	var state string
+	o.Done, state, err = operation.Run(contextOf(db), in.store, db, o.ID, do)
+	o.State = OperationState(state)
 	return o, err
-}
-
-// beat records the progress of an operation until ctx ends, and calls stop if somebody asks for it.
-// An error does not matter: the next beat may succeed, and the work goes on.
-func (in *installation) beat(
-	ctx context.Context, db *gorm.DB, id int64, done *atomic.Int64, stop func(),
-) {
-	ticker := time.NewTicker(operationBeat)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		asked, err := in.store.UpdateOperation(db.WithContext(ctx), id, done.Load(), "")
-		if err == nil && asked {
-			stop()
-		}
-	}
 }
 
 // StopOperation asks an operation to stop after its current chunk, in whatever process it runs. It
@@ -223,7 +179,7 @@ func Operations(db *gorm.DB, limit int) ([]Operation, error) {
 // Operations is like the function [Operations], for the plugin's table.
 func (p Plugin) Operations(db *gorm.DB, limit int) ([]Operation, error) {
 	if limit < 1 || limit > maxPage {
-		return nil, invalid("operations: the limit is %d, must be 1 to %d", limit, maxPage)
+		return nil, check.Invalid("operations: the limit is %d, must be 1 to %d", limit, maxPage)
 	}
 	return p.operations(db, 0, limit)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
@@ -152,7 +153,8 @@ func StatsUpTo(db *gorm.DB, limit int) ([]TopicStats, error) {
 // StatsUpTo is like the function [StatsUpTo], for the plugin's table.
 func (p Plugin) StatsUpTo(db *gorm.DB, limit int) ([]TopicStats, error) {
 	if limit < 1 || limit > store.CountLimit {
-		return nil, invalid("stats: the limit is %d, must be 1 to %d", limit, store.CountLimit)
+		return nil, check.Invalid(
+			"stats: the limit is %d, must be 1 to %d", limit, store.CountLimit)
 	}
 	return p.stats(db, limit, true)
 }
@@ -201,7 +203,7 @@ func (p Plugin) StatsByMinute(db *gorm.DB, last time.Duration) ([]MinuteStats, e
 		return nil, err
 	}
 	if last <= 0 || last > store.KeepMinutes {
-		return nil, invalid("stats: the time is %v, must be above 0 and at most 24h", last)
+		return nil, check.Invalid("stats: the time is %v, must be above 0 and at most 24h", last)
 	}
 	found, err := in.store.Minutes(db, last)
 	var stats []MinuteStats

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
@@ -114,10 +115,11 @@ func (p Plugin) ReleaseLeases(db *gorm.DB, owner string) (int64, error) {
 		return 0, err
 	}
 	if owner == "" {
-		return 0, invalid("release leases: the owner is empty; pass the Owner of the dead worker")
+		return 0, check.Invalid(
+			"release leases: the owner is empty; pass the Owner of the dead worker")
 	}
-	if err := checkText("owner", owner, maxName); err != nil {
-		return 0, invalid("release leases: %w", reason(err))
+	if err := check.Text("owner", owner, maxName); err != nil {
+		return 0, check.Invalid("release leases: %w", check.Reason(err))
 	}
 	n, err := in.store.ReleaseLeases(db, owner)
 	return n, wrap("release leases", err)

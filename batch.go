@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/internal/worker"
 	"github.com/gorm-outbox/outbox/policy"
@@ -61,11 +62,11 @@ type BatchFunc func(ctx context.Context, ds []Delivery) ([]BatchResult, error)
 // sends one message at a time. Batch returns [ErrInvalid] if cfg is not valid or send is nil.
 func Batch(cfg BatchConfig, send BatchFunc) (Transport, error) {
 	setDefault(&cfg.Wait, DefaultBatchWait)
-	var found problems
-	between(&found, "Size", cfg.Size, 1, worker.MaxBatchSize)
-	between(&found, "Wait", cfg.Wait, 0, time.Second)
-	found.unless(send != nil, "the function is nil")
-	if err := found.err("Batch"); err != nil {
+	var found check.Problems
+	check.Between(&found, "Size", cfg.Size, 1, worker.MaxBatchSize)
+	check.Between(&found, "Wait", cfg.Wait, 0, time.Second)
+	found.Unless(send != nil, "the function is nil")
+	if err := found.Err("Batch"); err != nil {
 		return nil, err
 	}
 	return &batched{cfg: cfg, send: send}, nil

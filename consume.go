@@ -3,6 +3,7 @@ package outbox
 import (
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
@@ -67,7 +68,7 @@ func (p Plugin) ConsumeOnceFor(
 	if err != nil {
 		return false, err
 	}
-	if err := checkText("tenantID", tenantID, maxName); err != nil {
+	if err := check.Text("tenantID", tenantID, maxName); err != nil {
 		return false, err
 	}
 	return in.consumeOnce(tx, tenantID, consumer, messageID, fn)
@@ -94,14 +95,14 @@ func (in *installation) consumeOnce(
 func checkConsumption(consumer, messageID string, fn func(tx *gorm.DB) error) error {
 	for name, text := range map[string]string{"consumer": consumer, "messageID": messageID} {
 		if text == "" {
-			return invalid("%s is empty", name)
+			return check.Invalid("%s is empty", name)
 		}
-		if err := checkText(name, text, maxName); err != nil {
+		if err := check.Text(name, text, maxName); err != nil {
 			return err
 		}
 	}
 	if fn == nil {
-		return invalid("fn is nil")
+		return check.Invalid("fn is nil")
 	}
 	return nil
 }
@@ -122,7 +123,7 @@ func (p Plugin) PurgeConsumed(db *gorm.DB, olderThan time.Duration) (int64, erro
 		return 0, err
 	}
 	if olderThan <= 0 {
-		return 0, invalid("the age of markers to purge is %v, must be above 0", olderThan)
+		return 0, check.Invalid("the age of markers to purge is %v, must be above 0", olderThan)
 	}
 	n, err := in.store.PurgeConsumed(db, olderThan)
 	return n, wrap("purge consumed markers", err)

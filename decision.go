@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/internal/worker"
 	"github.com/gorm-outbox/outbox/policy"
@@ -59,10 +60,11 @@ func QuietHours(
 	end, endErr := timeOfDay(to)
 	switch {
 	case beginErr != nil || endErr != nil || begin == end:
-		return nil, invalid("the quiet hours are %q to %q, must be two different times of day "+
-			`from "00:00" to "23:59"`, from, to)
+		return nil, check.Invalid(
+			"the quiet hours are %q to %q, must be two different times of day "+
+				`from "00:00" to "23:59"`, from, to)
 	case zone == nil:
-		return nil, invalid("the zone given to QuietHours is nil")
+		return nil, check.Invalid("the zone given to QuietHours is nil")
 	}
 	return func(_ context.Context, d Delivery) Decision {
 		now := time.Now().UTC()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/jsoncheck"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
@@ -131,7 +132,7 @@ func (in *installation) insert(tx *gorm.DB, rows []store.Row, calls int) ([]Rece
 	inserted, err := in.store.Insert(tx, rows, calls)
 	switch {
 	case errors.Is(err, sql.ErrTxDone):
-		return nil, because(ErrNoTransaction, "the transaction has already ended: %w", err)
+		return nil, check.Because(ErrNoTransaction, "the transaction has already ended: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("outbox: enqueue in %s: %w", in.plugin.Table, err)
 	}
@@ -151,7 +152,7 @@ func describe(n, of int, err error) error {
 	if of == 1 || !errors.Is(err, ErrInvalid) {
 		return err
 	}
-	return because(ErrInvalid, "message %d of %d: %w", n+1, of, reason(err))
+	return check.Because(ErrInvalid, "message %d of %d: %w", n+1, of, check.Reason(err))
 }
 
 // check validates a message and converts it to a row.
@@ -167,7 +168,7 @@ func (in *installation) check(
 		return r, err
 	}
 	if known := in.plugin.Topics; len(known) > 0 && !slices.Contains(known, m.Topic) {
-		return r, invalid(
+		return r, check.Invalid(
 			"Topic %q is not in the plugin's Topics: %s", m.Topic, strings.Join(known, ", "),
 		)
 	}
@@ -182,16 +183,16 @@ func (in *installation) check(
 		r.MaxAttempts = in.plugin.MaxAttempts
 	}
 	if r.MaxAttempts < 1 || r.MaxAttempts > maxAttemptsLimit {
-		return r, invalid(
+		return r, check.Invalid(
 			"MaxAttempts is %d, must be 1 to %d, or 0 for the plugin's", m.MaxAttempts,
 			maxAttemptsLimit,
 		)
 	}
 	if r.Payload, err = in.payload(m.Payload); err != nil {
-		return r, invalid("Payload: %w", err)
+		return r, check.Invalid("Payload: %w", err)
 	}
 	if r.Headers, err = marshalHeaders(in.headers(tx, m), added); err != nil {
-		return r, invalid("Headers: %w", err)
+		return r, check.Invalid("Headers: %w", err)
 	}
 	id, err := uuid.NewV7()
 	r.MessageID = id.String()
@@ -228,7 +229,7 @@ func checkTexts(m Message) error {
 		{"IdempotencyKey", m.IdempotencyKey, maxName}, {"OrderingKey", m.OrderingKey, maxName},
 		{"Recipient", m.Recipient, maxRecipient},
 	} {
-		if err := checkText(t.name, t.text, t.limit); err != nil {
+		if err := check.Text(t.name, t.text, t.limit); err != nil {
 			return err
 		}
 	}
@@ -237,9 +238,9 @@ func checkTexts(m Message) error {
 
 func checkTopicName(topic string) error {
 	if topic == "" {
-		return invalid("Topic is empty; it selects the transport")
+		return check.Invalid("Topic is empty; it selects the transport")
 	}
-	return checkText("Topic", topic, maxName)
+	return check.Text("Topic", topic, maxName)
 }
 
 // tenant converts a tenant id to the form in which its column returns it. It refuses an id that the
@@ -258,7 +259,7 @@ func (in *installation) tenant(id string) (string, error) {
 		canonical = strconv.FormatInt(n, 10)
 	}
 	if err != nil {
-		return "", invalid(
+		return "", check.Invalid(
 			"TenantID must be a %s, the type of column %s", in.plugin.Tenant.Type,
 			in.plugin.Tenant.Name,
 		)
@@ -269,10 +270,10 @@ func (in *installation) tenant(id string) (string, error) {
 // checkTimes validates the times of a message and sets them in the row.
 func (in *installation) checkTimes(m Message, r *store.Row) (err error) {
 	if m.Delay < 0 {
-		return invalid("Delay is %v, must not be negative", m.Delay)
+		return check.Invalid("Delay is %v, must not be negative", m.Delay)
 	}
 	if m.Delay != 0 && !m.ScheduledFor.IsZero() {
-		return invalid("both ScheduledFor and Delay are given; set one")
+		return check.Invalid("both ScheduledFor and Delay are given; set one")
 	}
 	if r.DueAt, err = in.instant("ScheduledFor", m.ScheduledFor); err != nil {
 		return err
@@ -283,7 +284,7 @@ func (in *installation) checkTimes(m Message, r *store.Row) (err error) {
 
 // instant validates a time and converts it to an SQL parameter. The zero time becomes nil.
 func (in *installation) instant(name string, t time.Time) (any, error) {
-	if err := checkInstant(name, t); err != nil || t.IsZero() {
+	if err := check.Instant(name, t); err != nil || t.IsZero() {
 		return nil, err
 	}
 	return in.store.Time(t.Truncate(time.Microsecond)), nil
@@ -295,7 +296,7 @@ type validator interface{ Validate() error }
 // payload converts a payload to JSON. If it has a method Validate, it must pass it. A nil pointer
 // is not validated, because it becomes JSON null.
 func (in *installation) payload(v any) (json.RawMessage, error) {
-	if checked, ok := v.(validator); ok && !isNil(v) {
+	if checked, ok := v.(validator); ok && !check.IsNil(v) {
 		if err := checked.Validate(); err != nil {
 			return nil, err
 		}

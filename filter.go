@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 )
 
@@ -43,7 +44,7 @@ type Filter struct {
 func (f Filter) onlyStatuses(what string, touched func(Status) bool) error {
 	for _, status := range f.Statuses {
 		if slices.Contains(statuses, status) && !touched(status) {
-			return invalid("filter: %s, not %s ones", what, status)
+			return check.Invalid("filter: %s, not %s ones", what, status)
 		}
 	}
 	return nil
@@ -51,15 +52,15 @@ func (f Filter) onlyStatuses(what string, touched func(Status) bool) error {
 
 // selection validates the filter and converts it for the store.
 func (in *installation) selection(f Filter) (store.Filter, error) {
-	var found problems
+	var found check.Problems
 	for _, field := range []struct{ name, value string }{
 		{"Topic", f.Topic}, {"Type", f.Type}, {"IdempotencyKey", f.IdempotencyKey},
 		{"OrderingKey", f.OrderingKey}, {"TenantID", f.TenantID},
 		{"Category", f.Category}, {"Code", f.Code},
 	} {
-		found.add(checkText(field.name, field.value, maxName))
+		found.Add(check.Text(field.name, field.value, maxName))
 	}
-	found.add(checkText("Recipient", f.Recipient, maxRecipient))
+	found.Add(check.Text("Recipient", f.Recipient, maxRecipient))
 	for _, field := range []struct {
 		name string
 		time time.Time
@@ -67,7 +68,7 @@ func (in *installation) selection(f Filter) (store.Filter, error) {
 		{"EnqueuedFrom", f.EnqueuedFrom}, {"EnqueuedTo", f.EnqueuedTo}, {"EndedFrom", f.EndedFrom},
 		{"EndedTo", f.EndedTo},
 	} {
-		found.add(checkInstant(field.name, field.time))
+		found.Add(check.Instant(field.name, field.time))
 	}
 	selection := store.Filter{
 		IDs: f.IDs, IDFrom: f.IDFrom, Topic: f.Topic, Type: f.Type, AnyTenant: f.TenantID == "",
@@ -83,7 +84,7 @@ func (in *installation) selection(f Filter) (store.Filter, error) {
 	if f.MessageID != "" {
 		id, err := uuid.Parse(f.MessageID)
 		if err != nil {
-			found.addf("MessageID is not a UUID")
+			found.Addf("MessageID is not a UUID")
 		}
 		selection.MessageID = id.String()
 		if id.Version() == 7 { // contains the time of the enqueue, or of the last Revise
@@ -92,11 +93,11 @@ func (in *installation) selection(f Filter) (store.Filter, error) {
 	}
 	if f.TenantID != "" {
 		tenant, err := in.tenant(f.TenantID)
-		found.add(err)
+		found.Add(err)
 		selection.Tenant = tenant
 	}
 	f.check(&found)
-	return selection, found.err("filter")
+	return selection, found.Err("filter")
 }
 
 // failed is like selection, for functions that repair failures. It leaves out the messages that
@@ -116,27 +117,27 @@ func (f Filter) selects() bool {
 }
 
 // check validates the fields other than texts and times, and their combinations.
-func (f Filter) check(found *problems) {
+func (f Filter) check(found *check.Problems) {
 	selects := f.selects()
-	found.unless(selects || f.All, "nothing is set; select records, or set All for all of them")
-	found.unless(!selects || !f.All,
+	found.Unless(selects || f.All, "nothing is set; select records, or set All for all of them")
+	found.Unless(!selects || !f.All,
 		"All is set together with other fields; remove All or the others")
-	found.unless(f.IDs == nil || len(f.IDs) > 0, "IDs is an empty list")
-	found.unless(!slices.ContainsFunc(f.IDs, func(id int64) bool { return id < 1 }),
+	found.Unless(f.IDs == nil || len(f.IDs) > 0, "IDs is an empty list")
+	found.Unless(!slices.ContainsFunc(f.IDs, func(id int64) bool { return id < 1 }),
 		"IDs contains an id below 1")
-	found.unless(f.IDFrom >= 0, "IDFrom is %d, must not be negative", f.IDFrom)
-	found.unless(f.Code == "" || !f.NoCode, "Code and NoCode are both set; keep one")
+	found.Unless(f.IDFrom >= 0, "IDFrom is %d, must not be negative", f.IDFrom)
+	found.Unless(f.Code == "" || !f.NoCode, "Code and NoCode are both set; keep one")
 	reports := []ReportStatus{"", ReportDelivered, ReportFailed, ReportBounced, ReportComplained}
-	found.unless(slices.Contains(reports, f.Report),
+	found.Unless(slices.Contains(reports, f.Report),
 		"Report must be delivered, failed, bounced or complained")
-	found.unless(f.Limit >= 0, "Limit is %d, must not be negative", f.Limit)
-	found.unless(f.Statuses == nil || len(f.Statuses) > 0, "Statuses is an empty list")
+	found.Unless(f.Limit >= 0, "Limit is %d, must not be negative", f.Limit)
+	found.Unless(f.Statuses == nil || len(f.Statuses) > 0, "Statuses is an empty list")
 	for _, status := range f.Statuses {
-		found.unless(slices.Contains(statuses, status),
+		found.Unless(slices.Contains(statuses, status),
 			"status %q is unknown; there are %v", status, statuses)
 	}
 	for _, span := range [][2]time.Time{{f.EnqueuedFrom, f.EnqueuedTo}, {f.EndedFrom, f.EndedTo}} {
-		found.unless(span[0].IsZero() || span[1].IsZero() || span[0].Before(span[1]),
+		found.Unless(span[0].IsZero() || span[1].IsZero() || span[0].Before(span[1]),
 			"a time range ends before it begins")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
@@ -60,7 +61,7 @@ type member struct {
 func (f *Fleet) Run(ctx context.Context) error {
 	cfg := f.Processor.withDefaults()
 	if f.List == nil || f.Open == nil || f.Refresh < 0 {
-		return invalid("fleet: List and Open are required, and Refresh must not be negative")
+		return check.Invalid("fleet: List and Open are required, and Refresh must not be negative")
 	}
 	if err := cfg.validate(); err != nil {
 		return err
@@ -198,7 +199,7 @@ func VitessShards(gate *gorm.DB, keyspace string) func(context.Context) ([]strin
 	return func(ctx context.Context) ([]string, error) {
 		shards, err := store.VitessShards(ctx, gate, keyspace)
 		if errors.As(err, new(store.SettingError)) {
-			return nil, invalid("%w", err)
+			return nil, check.Invalid("%w", err)
 		}
 		return shards, wrap("list the shards of "+keyspace, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
@@ -105,8 +106,8 @@ func checkIdentity(d Delivery) error {
 	if lacksHeaders(d) {
 		return missingHeaders()
 	}
-	if d.MessageID == "" || checkText("id", d.MessageID, maxName) != nil ||
-		checkText("tenant", d.TenantID, maxName) != nil {
+	if d.MessageID == "" || check.Text("id", d.MessageID, maxName) != nil ||
+		check.Text("tenant", d.TenantID, maxName) != nil {
 		return &policy.Failure{Category: policy.CategoryPayload, Code: "bad_id"}
 	}
 	return nil
@@ -125,7 +126,7 @@ type route struct{ topic, messageType string }
 
 // Fallback returns the handler that a [Mux] uses for messages of unknown types.
 func Fallback(t Transport) Handler {
-	if isNil(t) {
+	if check.IsNil(t) {
 		t = nil
 	}
 	return Handler{fallback: true, transport: t}
@@ -146,14 +147,14 @@ func Fallback(t Transport) Handler {
 // Mux returns [ErrInvalid] if a type has two handlers or a handler is nil. [NewProcessor] refuses a
 // Mux for a topic without a handler.
 func Mux(handlers ...Handler) (Transport, error) {
-	var found problems
+	var found check.Problems
 	m := &mux{byRoute: map[route]Transport{}}
 	for _, h := range handlers {
 		switch {
 		case h.transport == nil:
-			found.addf("%v is nil", h)
+			found.Addf("%v is nil", h)
 		case h.fallback && m.fallback != nil, m.byRoute[h.route] != nil:
-			found.addf("%v is given twice; keep one", h)
+			found.Addf("%v is given twice; keep one", h)
 		case h.fallback:
 			m.fallback = h.transport
 		default:
@@ -161,9 +162,9 @@ func Mux(handlers ...Handler) (Transport, error) {
 		}
 	}
 	if len(handlers) == 0 {
-		found.addf("no handlers are given")
+		found.Addf("no handlers are given")
 	}
-	if err := found.err("Mux"); err != nil {
+	if err := found.Err("Mux"); err != nil {
 		return nil, err
 	}
 	return m, nil

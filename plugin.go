@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/internal/wakeup"
 	"gorm.io/gorm"
@@ -165,29 +166,29 @@ func (p Plugin) withDefaults() Plugin {
 
 // validate checks a Plugin with defaults.
 func (p Plugin) validate() error {
-	var found problems
-	found.unless(tablePattern.MatchString(p.Table),
+	var found check.Problems
+	found.Unless(tablePattern.MatchString(p.Table),
 		"Table %q must be letters, digits and underscores, not starting with a digit, at "+
 			"most 50 characters, optionally with a schema and a dot before it", p.Table)
 	column := p.Tenant.Name
-	found.unless(columnPattern.MatchString(column) && !store.HasColumn(Record{}, column),
+	found.Unless(columnPattern.MatchString(column) && !store.HasColumn(Record{}, column),
 		"Tenant.Name %q must be letters, digits and underscores, and none of "+
 			"the outbox's other columns", column)
-	found.unless(slices.Contains([]string{"text", "uuid", "bigint"}, p.Tenant.Type),
+	found.Unless(slices.Contains([]string{"text", "uuid", "bigint"}, p.Tenant.Type),
 		"Tenant.Type %q must be text, uuid or bigint", p.Tenant.Type)
-	between(&found, "MaxAttempts", p.MaxAttempts, 1, maxAttemptsLimit)
-	found.unless(p.MaxPayload >= 1 && p.MaxPayload <= maxPayloadLimit,
+	check.Between(&found, "MaxAttempts", p.MaxAttempts, 1, maxAttemptsLimit)
+	found.Unless(p.MaxPayload >= 1 && p.MaxPayload <= maxPayloadLimit,
 		"MaxPayload is %d, must be 1 to %d bytes", p.MaxPayload, maxPayloadLimit)
 	p.checkTopics(&found)
-	return found.err("plugin " + p.Name())
+	return found.Err("plugin " + p.Name())
 }
 
-func (p Plugin) checkTopics(found *problems) {
+func (p Plugin) checkTopics(found *check.Problems) {
 	for i, topic := range p.Topics {
 		if err := checkTopicName(topic); err != nil {
-			found.addf("Topics[%d]: %w", i, reason(err))
+			found.Addf("Topics[%d]: %w", i, check.Reason(err))
 		} else if slices.Contains(p.Topics[:i], topic) {
-			found.addf("Topics has %q twice", topic)
+			found.Addf("Topics has %q twice", topic)
 		}
 	}
 }
@@ -218,7 +219,7 @@ func newInstallation(engine string, p Plugin) (*installation, error) {
 		DeleteSent: p.DeleteSent, Fair: p.Fair, Record: Record{},
 	})
 	if err != nil {
-		return nil, invalid("plugin %s: %w", p.Name(), err)
+		return nil, check.Invalid("plugin %s: %w", p.Name(), err)
 	}
 	return &installation{plugin: p, store: s, notifier: &wakeup.Notifier{}}, nil
 }
@@ -241,7 +242,7 @@ func contextOf(db *gorm.DB) context.Context {
 // failed operation.
 func (in *installation) refused(what string, err error) error {
 	if errors.As(err, new(store.SettingError)) {
-		return invalid("plugin %s: %w", in.plugin.Name(), err)
+		return check.Invalid("plugin %s: %w", in.plugin.Name(), err)
 	}
 	return wrap(what+" "+in.plugin.Table, err)
 }
@@ -259,8 +260,9 @@ func installationKey(p Plugin) string { return p.Name() + " installation" }
 func (p Plugin) find(db *gorm.DB) (*installation, error) {
 	in, err := p.installed(db)
 	if err == nil && in.store.Sharded() {
-		return nil, invalid("the handle reaches all shards of a Vitess keyspace; use one on a " +
-			"single shard, such as \"shop:-80\": see Fleet and VitessShards")
+		return nil, check.Invalid(
+			"the handle reaches all shards of a Vitess keyspace; use one on a " +
+				"single shard, such as \"shop:-80\": see Fleet and VitessShards")
 	}
 	return in, err
 }
@@ -269,7 +271,7 @@ func (p Plugin) find(db *gorm.DB) (*installation, error) {
 // outbox on the default table or, if there is only one outbox, that one.
 func (p Plugin) installed(db *gorm.DB) (*installation, error) {
 	if db == nil || db.Config == nil {
-		return nil, because(ErrNotInstalled, "plugin %s: the handle is nil", p.Name())
+		return nil, check.Because(ErrNotInstalled, "plugin %s: the handle is nil", p.Name())
 	}
 	if in, ok := db.Plugins[installationKey(p)].(*installation); ok {
 		return in, nil
@@ -278,7 +280,7 @@ func (p Plugin) installed(db *gorm.DB) (*installation, error) {
 	if p.Table == "" && len(all) == 1 {
 		return all[0], nil
 	}
-	return nil, because(
+	return nil, check.Because(
 		ErrNotInstalled, "no outbox on table %s: %s", p.withDefaults().Table, advice(all),
 	)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
@@ -55,16 +56,16 @@ func (r Retention) ages() (set []time.Duration) {
 }
 
 // check validates the ages.
-func (r Retention) check(found *problems) {
+func (r Retention) check(found *check.Problems) {
 	for _, age := range []struct {
 		name string
 		age  time.Duration
 	}{{"Sent", r.Sent}, {"Dead", r.Dead}, {"Consumed", r.Consumed}} {
-		found.unless(age.age >= 0, "Retention.%s is %v, must not be negative", age.name, age.age)
+		found.Unless(age.age >= 0, "Retention.%s is %v, must not be negative", age.name, age.age)
 	}
-	found.unless(r.Topics == nil || len(r.Topics) > 0, "Retention.Topics is an empty list")
+	found.Unless(r.Topics == nil || len(r.Topics) > 0, "Retention.Topics is an empty list")
 	for _, topic := range r.Topics {
-		found.addIn("Retention.Topics", checkTopicName(topic))
+		found.AddIn("Retention.Topics", checkTopicName(topic))
 	}
 }
 
@@ -122,16 +123,16 @@ func (p Plugin) cleaner(db *gorm.DB, r Retention, log *slog.Logger) (*cleaner, e
 	if err != nil {
 		return nil, err
 	}
-	var found problems
+	var found check.Problems
 	r.check(&found)
-	found.unless(len(r.ages()) > 0, "Retention has no age")
-	found.add(ownTransactions(db))
+	found.Unless(len(r.ages()) > 0, "Retention has no age")
+	found.Add(ownTransactions(db))
 	if log == nil {
 		log = defaultLogger()
 	}
 	return &cleaner{
 		in: in, db: db, log: log, retention: func() (Retention, bool) { return r, true },
-	}, found.err("retention")
+	}, found.Err("retention")
 }
 
 // newCleaner returns the cleaner of a processor.

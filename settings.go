@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/worker"
 )
 
@@ -44,15 +45,15 @@ func ReadSettings(lookup func(key string) (string, bool)) (Settings, error) {
 		BackoffMax:  time.Duration(r.number("OUTBOX_BACKOFF_MAX_SECONDS", 1, 86400)) * time.Second,
 		Retention:   time.Duration(r.number("OUTBOX_RETENTION_DAYS", 1, 3650)) * 24 * time.Hour,
 	}
-	r.found.unless(s.Backoff == 0 || s.BackoffMax == 0 || s.BackoffMax >= s.Backoff,
+	r.found.Unless(s.Backoff == 0 || s.BackoffMax == 0 || s.BackoffMax >= s.Backoff,
 		"OUTBOX_BACKOFF_MAX_SECONDS must be at least OUTBOX_BACKOFF_SECONDS")
-	return s, r.found.err("settings")
+	return s, r.found.Err("settings")
 }
 
 // settingsReader reads settings and collects their problems.
 type settingsReader struct {
 	lookup func(key string) (string, bool)
-	found  problems
+	found  check.Problems
 }
 
 // number returns the value of a key, or zero if it is missing, empty or invalid. Files of variables
@@ -65,7 +66,7 @@ func (r *settingsReader) number(key string, least, most int) int {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < least || n > most {
-		r.found.addf("%s must be a whole number from %d to %d", key, least, most)
+		r.found.Addf("%s must be a whole number from %d to %d", key, least, most)
 		return 0
 	}
 	return n

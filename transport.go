@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -69,11 +70,12 @@ func Handle[T any](handler func(ctx context.Context, v T, d Delivery) error) Tra
 // NewProcessor cannot check this, because a wrapper may hide the Limit.
 func Limit(t Transport, perSecond float64) (Transport, error) {
 	switch {
-	case isNil(t):
-		return nil, invalid("the transport given to Limit is nil")
-	case !(perSecond >= minRate && perSecond <= maxRate): // also NaN
-		return nil, invalid(
-			"the rate given to Limit is %v, must be %v to %v a second", perSecond, minRate, maxRate,
+	case check.IsNil(t):
+		return nil, check.Invalid("the transport given to Limit is nil")
+	case !(perSecond >= check.MinRate && perSecond <= check.MaxRate): // also NaN
+		return nil, check.Invalid(
+			"the rate given to Limit is %v, must be %v to %v a second",
+			perSecond, check.MinRate, check.MaxRate,
 		)
 	}
 	return &limited{transport: t, rate: perSecond}, nil

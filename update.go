@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/internal/worker"
 	"github.com/gorm-outbox/outbox/policy"
@@ -112,16 +113,18 @@ func (in *installation) revision(id int64, r Revision) (change store.Revision, e
 	}
 	switch {
 	case id < 1:
-		return change, invalid("revise: the id is %d, must be that of a record", id)
+		return change, check.Invalid("revise: the id is %d, must be that of a record", id)
 	case r.Recipient == nil && r.Payload == nil:
-		return change, invalid("revise: nothing is set: give a Recipient or a Payload")
+		return change, check.Invalid("revise: nothing is set: give a Recipient or a Payload")
 	}
-	if err := checkText("Recipient", valueOf(r.Recipient), maxRecipient); err != nil {
-		return change, err
+	if r.Recipient != nil {
+		if err := check.Text("Recipient", *r.Recipient, maxRecipient); err != nil {
+			return change, err
+		}
 	}
 	if r.Payload != nil {
 		if change.Payload, err = in.payload(r.Payload); err != nil {
-			return change, invalid("Payload: %w", err)
+			return change, check.Invalid("Payload: %w", err)
 		}
 	}
 	messageID, err := uuid.NewV7()
@@ -214,22 +217,22 @@ const maxReportCode = 64
 // check validates a report and parses its reference. A malformed reference is not an error, because
 // it comes from outside. It matches no record.
 func (r DeliveryReport) check() (id int64, messageID string, err error) {
-	var found problems
+	var found check.Problems
 	switch r.Status {
 	case ReportDelivered, ReportFailed, ReportBounced, ReportComplained:
 	default:
-		found.addf("Status is %q, must be delivered, failed, bounced or complained", r.Status)
+		found.Addf("Status is %q, must be delivered, failed, bounced or complained", r.Status)
 	}
 	if r.Reference == "" && r.ExternalID == "" {
-		found.addf("Reference and ExternalID are both empty")
+		found.Addf("Reference and ExternalID are both empty")
 	}
 	if r.At.IsZero() {
-		found.addf("At is zero; it is when the provider says that it happened")
+		found.Addf("At is zero; it is when the provider says that it happened")
 	}
 	number, messageID, _ := strings.Cut(r.Reference, "-")
 	if id, err = strconv.ParseInt(number, 10, 64); err != nil {
 		id = 0
 		messageID = ""
 	}
-	return id, policy.Clean(messageID, maxName), found.err("report")
+	return id, policy.Clean(messageID, maxName), found.Err("report")
 }

@@ -210,6 +210,31 @@ func TestImportsThroughInternalPackages(t *testing.T) {
 	requireProblem(t, problems, "internal/b/p.go:3", "the root package may use only")
 }
 
+func TestNumberOfRootFiles(t *testing.T) {
+	files := []string{"sub/p.go", "package p\n"}
+	for i := range 34 {
+		files = append(files, fmt.Sprintf("p%02d.go", i), "package p\n")
+	}
+	require.Empty(t, check(t, files...))
+	requireProblem(t, check(t, append(files, "q_test.go", "package p\n")...), "p00.go:1", "35 Go files")
+}
+
+func TestOnlyAdminFilesUseAdminFiles(t *testing.T) {
+	const admin = "package p\n\nimport \"gorm.io/gorm\"\n\n" +
+		"func (plugin) purge(*gorm.DB) {}\n\nconst page = 1\n"
+	uses := func(body string) string {
+		return "package p\n\nimport \"gorm.io/gorm\"\n\nfunc f(p plugin, db *gorm.DB) { " + body + " }\n"
+	}
+	with := func(name, body string) []string {
+		return check(t, "admin_a.go", admin, "plugin.go", "package p\n\ntype plugin struct{}\n", name, uses(body))
+	}
+	requireProblem(t, with("p.go", "p.purge(db)"), "p.go:5", "uses purge of admin_a.go")
+	requireProblem(t, with("p.go", "db.Limit(page)"), "p.go:5", "uses page of admin_a.go")
+	require.Empty(t, with("p.go", "page := 2; db.purge(page)"), "other things with the same names")
+	require.Empty(t, with("admin_b.go", "p.purge(db)"))
+	require.Empty(t, with("p_test.go", "p.purge(db)"))
+}
+
 func TestIgnoredFiles(t *testing.T) {
 	const undocumented = "package p\n\nfunc F() {}\n"
 	require.Empty(t, check(t,

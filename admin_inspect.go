@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/check"
+	"github.com/gorm-outbox/outbox/internal/explain"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
@@ -97,7 +99,8 @@ func (in *installation) list(db *gorm.DB, o ListOptions) ([]Record, error) {
 	case err != nil:
 		return nil, err
 	case o.Filter.Limit > maxPage:
-		return nil, invalid("filter: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
+		return nil, check.Invalid(
+			"filter: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
 	}
 	after, err := o.position(selection)
 	if err != nil {
@@ -116,9 +119,9 @@ func (o ListOptions) position(f store.Filter) (store.Position, error) {
 	}
 	switch {
 	case last.ID < 0:
-		return last, invalid("After: its ID is %d, must be that of a record", last.ID)
+		return last, check.Invalid("After: its ID is %d, must be that of a record", last.ID)
 	case last.ID > 0 && (f.Unfinished() && last.Topic == "" || f.Unsent() && last.DeadAt.IsZero()):
-		return last, invalid(
+		return last, check.Invalid(
 			"After: record %d does not belong to a page of this filter; start with the first page",
 			last.ID,
 		)
@@ -199,9 +202,10 @@ func (in *installation) search(
 	case err != nil:
 		return found, err
 	case o.Filter.Limit > maxPage:
-		return found, invalid("search: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
+		return found, check.Invalid(
+			"search: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
 	case o.After.ID < 0:
-		return found, invalid("After: its ID is %d, must be that of a record", o.After.ID)
+		return found, check.Invalid("After: its ID is %d, must be that of a record", o.After.ID)
 	}
 	selection.Named = text
 	selection.NamedMessage = messageID(text)
@@ -245,7 +249,7 @@ func (in *installation) searchIndex(
 // the records that have it as their id or as their idempotency key. If it is a message id, there is
 // no other record.
 func (in *installation) searchText(db *gorm.DB, o SearchOptions) (SearchResult, error) {
-	if err := checkText("Text", o.Text, maxRecipient); err != nil {
+	if err := check.Text("Text", o.Text, maxRecipient); err != nil {
 		return SearchResult{}, err
 	}
 	if !o.Filter.selects() {
@@ -301,4 +305,63 @@ func (o SearchOptions) exact() (filters []Filter) {
 		filters = append(filters, f)
 	}
 	return filters
+}
+
+// Explain describes in one sentence why a record has not been sent, and when that will change. One
+// more sentence follows for each failed attempt in its History. The text contains neither the
+// payload nor the recipient. The error wraps gorm.ErrRecordNotFound if there is no such record.
+func Explain(db *gorm.DB, id int64) (string, error) {
+	return Plugin{}.Explain(db, id)
+}
+
+// Explain is like the function [Explain], for the plugin's table.
+func (p Plugin) Explain(db *gorm.DB, id int64) (string, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return "", err
+	}
+	r, err := in.get(db, id, false)
+	if err != nil {
+		return "", err
+	}
+	now, err := p.Now(db)
+	if err != nil {
+		return "", err
+	}
+	table := in.plugin.Table
+	if table == DefaultTable {
+		table = ""
+	}
+	text, err := explain.Describe(in.store, db, table, r.explained(), now)
+	return text, wrap("explain", err)
+}
+
+func (r Record) explained() explain.Record {
+	e := explain.Record{
+		ID: r.ID, Topic: r.Topic, Type: r.Type, TenantID: r.TenantID, OrderingKey: r.OrderingKey,
+		CopyID: r.CopyID, Status: r.Status, Attempts: r.Attempts, MaxAttempts: r.MaxAttempts,
+		BlocksKey: r.BlocksKey, LeaseOwner: r.LeaseOwner, LastErrorCategory: r.LastErrorCategory,
+		LastErrorCode: r.LastErrorCode, LastErrorText: r.LastErrorText, ReportCode: r.ReportCode,
+		ReportStatus: (*string)(r.ReportStatus), DueAt: r.DueAt, DueBeforeHold: r.DueBeforeHold,
+		ExpiresAt: r.ExpiresAt, LeasedUntil: r.LeasedUntil, FailingSince: r.FailingSince,
+		SentAt: r.SentAt, DeadAt: r.DeadAt, ReportAt: r.ReportAt, RedactedAt: r.RedactedAt,
+	}
+	for _, a := range r.History {
+		e.History = append(e.History, explain.Attempt(a))
+	}
+	return e
+}
+
+// Now returns the time of the database clock. The times of records, filters and pauses refer to
+// this clock.
+func Now(db *gorm.DB) (time.Time, error) { return Plugin{}.Now(db) }
+
+// Now is like the function [Now], for the plugin's table.
+func (p Plugin) Now(db *gorm.DB) (time.Time, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return time.Time{}, err
+	}
+	now, err := in.store.Clock(db, 0)
+	return now, wrap("read the clock", err)
 }

@@ -1,10 +1,12 @@
-package outbox
+// Package heartbeat keeps a processor's row in the workers table up to date.
+package heartbeat
 
 import (
 	"context"
 	"log/slog"
 	"reflect"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,14 +28,12 @@ const (
 	scheduledFor = 15 * time.Minute
 )
 
-// heartbeat keeps the row of a processor in the table of workers up to date.
-type heartbeat struct {
-	in     *installation
-	db     *gorm.DB
-	log    *slog.Logger
-	owner  string
-	topics []string
-	every  time.Duration
+// Writer writes the heartbeats of one processor.
+type Writer struct {
+	store *store.Store
+	db    *gorm.DB
+	of    Processor
+	every time.Duration
 
 	mu      sync.Mutex
 	runs    int       // calls of Run that have not returned
@@ -42,16 +42,22 @@ type heartbeat struct {
 	refused bool      // the database has refused the last write
 }
 
-func newHeartbeat(in *installation, db *gorm.DB, cfg ProcessorConfig) *heartbeat {
-	return &heartbeat{
-		in: in, db: db, log: cfg.Logger, owner: cfg.Owner, topics: sortedKeys(cfg.topics()),
-		every: max(beatEvery, cfg.PollInterval),
-	}
+// Processor describes the processor that a Writer reports on.
+type Processor struct {
+	Table, Owner string        // the outbox table and the processor's lease owner
+	Topics       []string      // sorted
+	PollInterval time.Duration // heartbeats are never more frequent than polls
+	Logger       *slog.Logger  // receives a warning if the database rejects heartbeats
 }
 
-// start writes heartbeats until the returned function is called, which records the stop. They
+// New returns a Writer for p. It does not access the database.
+func New(s *store.Store, db *gorm.DB, p Processor) *Writer {
+	return &Writer{store: s, db: db, of: p, every: max(beatEvery, p.PollInterval)}
+}
+
+// Start writes heartbeats until the returned function is called, which records the stop. They
 // continue after ctx has ended, while Run finishes its attempts.
-func (h *heartbeat) start(ctx context.Context) (stop func()) {
+func (h *Writer) Start(ctx context.Context) (stop func()) {
 	ctx = context.WithoutCancel(ctx)
 	running, cancel := context.WithCancel(ctx)
 	h.addRuns(1)
@@ -59,7 +65,10 @@ func (h *heartbeat) start(ctx context.Context) (stop func()) {
 	beating.Go(func() {
 		for running.Err() == nil {
 			h.write(ctx, store.ModeRunning, beatsMissed*h.every+beatTimeout)
-			pause(running, h.every)
+			select {
+			case <-time.After(h.every):
+			case <-running.Done():
+			}
 		}
 	})
 	return func() {
@@ -71,7 +80,10 @@ func (h *heartbeat) start(ctx context.Context) (stop func()) {
 	}
 }
 
-func (h *heartbeat) addRuns(n int) int {
+// Scheduled records a call of ProcessOnce.
+func (h *Writer) Scheduled(ctx context.Context) { h.write(ctx, store.ModeScheduled, scheduledFor) }
+
+func (h *Writer) addRuns(n int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.runs += n
@@ -79,7 +91,7 @@ func (h *heartbeat) addRuns(n int) int {
 }
 
 // write writes a heartbeat. Deliveries do not depend on it, so it returns no error.
-func (h *heartbeat) write(ctx context.Context, mode string, valid time.Duration) {
+func (h *Writer) write(ctx context.Context, mode string, valid time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	early := time.Now().Before(h.next)
@@ -88,9 +100,9 @@ func (h *heartbeat) write(ctx context.Context, mode string, valid time.Duration)
 	}
 	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
 	defer cancel()
-	err := h.in.store.Beat(h.db.WithContext(ctx), store.Heartbeat{
-		Owner: h.owner, Topics: h.topics, Version: libraryVersion(), Mode: mode, Valid: valid,
-		First: !h.started,
+	err := h.store.Beat(h.db.WithContext(ctx), store.Heartbeat{
+		Owner: h.of.Owner, Topics: h.of.Topics, Version: libraryVersion(), Mode: mode,
+		Valid: valid, First: !h.started,
 	})
 	h.started = h.started || err == nil
 	h.next = time.Now().Add(h.every)
@@ -99,8 +111,8 @@ func (h *heartbeat) write(ctx context.Context, mode string, valid time.Duration)
 		h.next = time.Now().Add(beatRest)
 	}
 	if refused && !h.refused {
-		h.log.Warn("outbox: this processor cannot list itself; migrate, and grant it access to "+
-			"the table", "table", h.in.plugin.Table+"_workers", "error", store.ErrorCode(err))
+		h.of.Logger.Warn("outbox: cannot write heartbeats; run Migrate and grant table access",
+			"table", h.of.Table+"_workers", "error", store.ErrorCode(err))
 	}
 	h.refused = refused
 }
@@ -111,8 +123,9 @@ var libraryVersion = sync.OnceValue(func() string {
 	if !ok {
 		return ""
 	}
+	root := strings.TrimSuffix(reflect.TypeFor[Writer]().PkgPath(), "/internal/heartbeat")
 	for _, module := range append(info.Deps, &info.Main) {
-		if module.Path == reflect.TypeFor[Worker]().PkgPath() {
+		if module.Path == root {
 			return module.Version
 		}
 	}

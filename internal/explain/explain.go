@@ -1,0 +1,154 @@
+// Package explain describes in English why a message has not been sent.
+package explain
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
+)
+
+// behindAfter is how long a record must be due before Explain suggests that processors are behind.
+const behindAfter = 5 * time.Minute
+
+// Describe returns the text of outbox.Explain for r. now is the database's time. table is the name
+// to pass to the outbox command, or empty for the default table.
+func Describe(s *store.Store, db *gorm.DB, table string, r Record, now time.Time) (string, error) {
+	if r.DueBeforeHold != nil && r.DueAt.After(now) {
+		r.DueAt = *r.DueBeforeHold
+	}
+	why := r.reason(now)
+	if r.Status.Dead() && r.RedactedAt == nil {
+		why += remedy(r.ID, table)
+	}
+	if r.RedactedAt != nil {
+		why += "; its content was deleted at " + at(r.RedactedAt)
+	}
+	if r.BlocksKey != nil && *r.BlocksKey {
+		why += "; it blocks its ordering key until it is redriven or cancelled"
+	}
+	if r.Status == policy.StatusPending && r.OrderingKey != nil && !r.expired(now) {
+		first, blocks, err := s.InFront(db, r.Topic, *r.OrderingKey, r.ID)
+		if err != nil {
+			return "", err
+		}
+		if first != 0 {
+			why = behind(first, blocks)
+			return fmt.Sprintf("Record %d of topic %s %s.", r.ID, r.Topic, why), nil
+		}
+	}
+	held, err := explainHold(s, db, r)
+	if err != nil {
+		return "", err
+	}
+	why += held
+	if r.claimable(now) && held == "" {
+		services, err := s.Services(db, []string{r.Topic})
+		if err != nil {
+			return "", err
+		}
+		why += whyUnclaimed(services[r.Topic], now.Sub(r.DueAt), now)
+	}
+	return fmt.Sprintf("Record %d of topic %s %s.%s", r.ID, r.Topic, why, r.explainHistory()), nil
+}
+
+// behind explains that a record waits for the first record of its ordering key.
+func behind(first int64, blocks bool) string {
+	if blocks {
+		return fmt.Sprintf(
+			"waits for record %d of its ordering key, which is dead; redrive or cancel it",
+			first,
+		)
+	}
+	return fmt.Sprintf("waits for record %d of its ordering key, which has not ended", first)
+}
+
+// remedy names the commands that help with a dead record. The functions have the same names.
+func remedy(id int64, table string) string {
+	record := strconv.FormatInt(id, 10)
+	if table != "" {
+		record += " --table " + table
+	}
+	return fmt.Sprintf(
+		`; once the cause is fixed, "outbox redrive --id %s" sends it again; `+
+			`"outbox revise --id %s" corrects a wrong recipient or payload first`, record, record,
+	)
+}
+
+// claimable reports whether the record waits for nothing but a claim.
+func (r Record) claimable(now time.Time) bool {
+	if r.Status == policy.StatusProcessing {
+		return r.LeasedUntil != nil && !r.LeasedUntil.After(now)
+	}
+	return r.Status == policy.StatusPending && !r.DueAt.After(now)
+}
+
+// whyUnclaimed says what is known about the processors of a record that has been due for so long.
+func whyUnclaimed(s store.Service, due time.Duration, now time.Time) string {
+	switch {
+	case s.Unserved && due < store.UnservedAfter:
+		return "; if this persists, no running processor has a transport for its topic"
+	case s.Unserved && s.LastServed.IsZero():
+		return "; no processor has served this topic; start one that has a transport for it"
+	case s.Unserved:
+		return "; no processor has served this topic since " + at(&s.LastServed)
+	case due < behindAfter:
+		return ""
+	case s.Alive || now.Sub(s.LastServed) < behindAfter:
+		return "; processors serve its topic, so they may be behind"
+	case s.LastServed.IsZero():
+		return "; no recent attempt on its topic is recorded"
+	default:
+		return "; the last recorded attempt on its topic was at " + at(&s.LastServed)
+	}
+}
+
+// explainHold explains why a pending record is held, or returns "" if neither its topic nor its
+// tenant is.
+func explainHold(s *store.Store, db *gorm.DB, r Record) (string, error) {
+	if r.Status != policy.StatusPending {
+		return "", nil
+	}
+	lanes, err := s.Lanes(db.Statement.Context, db)
+	for _, l := range lanes {
+		reason, until := l.Hold()
+		if !l.Held() || l.Topic != r.Topic || l.Tenant != "" && l.Tenant != r.TenantID ||
+			l.Type != "" && l.Type != r.Type {
+			continue
+		}
+		lane := "its topic"
+		switch {
+		case l.Tenant != "":
+			lane = "its tenant"
+		case l.Type != "":
+			lane = "its type"
+		}
+		return "; " + lane + " is " + holds[reason] + note(l.Note) + end(until), nil
+	}
+	return "", err
+}
+
+// holds describes each reason for a hold.
+var holds = map[policy.HoldReason]string{
+	policy.HoldPaused:      "paused",
+	policy.HoldRateLimited: "held because the provider asked for a wait",
+	policy.HoldBreakerOpen: "held because the provider fails",
+	"refused":              "held by a worker of an earlier version after a streak of refusals",
+}
+
+func note(text string) string {
+	if text == "" {
+		return ""
+	}
+	return " (" + text + ")"
+}
+
+func end(until *time.Time) string {
+	if until == nil {
+		return " until it is resumed"
+	}
+	return " until " + at(until)
+}
