@@ -114,7 +114,7 @@ func (p Plugin) Initialize(db *gorm.DB) error {
 		return err
 	}
 	store.KeepSessions(db)
-	if err := in.prepare(db); err != nil && !(p.SkipMigrate && fromMock(err)) {
+	if err := in.prepare(db); err != nil {
 		return err
 	}
 	if !p.SkipMigrate {
@@ -128,12 +128,6 @@ func (p Plugin) Initialize(db *gorm.DB) error {
 	// GORM keeps p as the caller passed it, so the installation is stored separately.
 	db.Plugins[in.Name()] = in
 	return nil
-}
-
-// fromMock reports whether an error comes from neither a server nor a connection. That is how a
-// mock such as go-sqlmock answers the queries that check the settings of MySQL.
-func fromMock(err error) bool {
-	return !errors.Is(err, ErrInvalid) && store.ErrorCode(err) == "unknown"
 }
 
 var (

@@ -19,7 +19,7 @@ func (s *statement) inspect() {
 	s.asked = s.has("RETURNING")
 	s.passed = make(map[string]reflect.Value, len(s.models))
 	for _, model := range s.models {
-		key, set := s.identity(model)
+		key, set := identity(s.stmt, model)
 		if _, twice := s.passed[key]; twice && s.op == Create {
 			s.passed[key] = reflect.Value{} // either of them may become the row
 		} else if set > 0 {
@@ -49,10 +49,10 @@ func models(stmt *gorm.Statement) []reflect.Value {
 }
 
 // identity returns the primary key of a model as a string, and how many of its fields are set.
-func (s *statement) identity(model reflect.Value) (key string, set int) {
+func identity(stmt *gorm.Statement, model reflect.Value) (key string, set int) {
 	var values []any
-	for _, field := range s.stmt.Schema.PrimaryFields {
-		value, zero := field.ValueOf(s.stmt.Context, model)
+	for _, field := range stmt.Schema.PrimaryFields {
+		value, zero := field.ValueOf(stmt.Context, model)
 		values = append(values, value)
 		if !zero {
 			set++
@@ -92,7 +92,7 @@ func (s *statement) decode(found *table) ([]decoded, error) {
 	result := make([]decoded, all.Elem().Len())
 	for i := range result {
 		result[i].model = all.Elem().Index(i)
-		result[i].key, _ = s.identity(result[i].model)
+		result[i].key, _ = identity(s.stmt, result[i].model)
 	}
 	return result, rows.Err()
 }
@@ -118,7 +118,7 @@ func (s *statement) hasKey(model reflect.Value, key string) bool {
 	if !model.IsValid() {
 		return false
 	}
-	own, _ := s.identity(model)
+	own, _ := identity(s.stmt, model)
 	return own == key
 }
 

@@ -193,7 +193,7 @@ func (b *batch) noteCreated(i, nth int) error {
 	auto := b.stmt.Schema.PrioritizedPrimaryField
 	generated := b.keys[i] == nil && auto != nil && auto.AutoIncrement && b.first > 0
 	if generated && certain { // unless the id was omitted, and the model has kept another
-		key, _ := b.identity(model)
+		key, _ := identity(b.stmt, model)
 		_, kept := b.passed[key]
 		certain = !kept
 	}

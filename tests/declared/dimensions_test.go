@@ -168,6 +168,9 @@ var combined = []kind{
 	}},
 	{"associations with a generated part of the key", func(d draw) (*gorm.DB, any) {
 		o := order{ID: 1 + d.Int64N(8), Lines: several(d, func() line { return line{Tenant: pick(d, "a", "b")} })}
+		if d.one(2) {
+			return d.db.Model(&order{}).Where("id = ?", o.ID).Save(&o), &o
+		}
 		return d.handle().Save(&o), &o
 	}},
 	{"transactions", func(d draw) (*gorm.DB, any) {

@@ -44,7 +44,8 @@ func TestRandomStatements(t *testing.T) {
 			p.apart(name, func(p *pair) {
 				p.reset(randomStock(rand.New(rand.NewPCG(seed, 1)))...)
 				p.same(name, func(db *gorm.DB) (*gorm.DB, any) {
-					return kind.run(draw{rand.New(rand.NewPCG(seed, 2)), db})
+					p.named = map[string]int{}
+					return kind.run(draw{rand.New(rand.NewPCG(seed, 2)), db, p.named})
 				})
 			})
 		})
@@ -56,7 +57,7 @@ func TestRandomStatements(t *testing.T) {
 
 // randomStock returns rows for all tables.
 func randomStock(r *rand.Rand) []any {
-	d := draw{r, nil}
+	d := draw{r, nil, map[string]int{}}
 	var gadgets []gadget
 	var parts []part
 	var seats []seat
@@ -82,7 +83,8 @@ func randomStock(r *rand.Rand) []any {
 // draw makes random values and clauses.
 type draw struct {
 	*rand.Rand
-	db *gorm.DB
+	db    *gorm.DB
+	named map[string]int // see pair
 }
 
 func (d draw) one(of int) bool { return d.IntN(of) == 0 }
@@ -97,6 +99,10 @@ func (d draw) gadget() gadget {
 	if d.one(2) {
 		g.ID = 1 + d.Int64N(8)
 	}
+	d.named["gadgets "+g.Code]++
+	if stored := fmt.Sprint("k", g.ID); g.ID != 0 && stored != g.Code { // the code of the row with the id
+		d.named["gadgets "+stored]++
+	}
 	if d.one(2) {
 		g.Tags, g.Data, g.Size.Wide = []string{"a", "b"}, []byte{0, 1, 255}, d.IntN(3)
 		g.Sold, g.Seen = ptr(instant), ptr(instant.Add(time.Duration(d.IntN(5))*time.Hour))
@@ -109,16 +115,18 @@ func (d draw) whole() gadget {
 	g := d.gadget()
 	if d.one(2) {
 		g.Maker = &maker{d.Int64N(8), fmt.Sprint("m", d.IntN(3))}
+		d.named[fmt.Sprint("makers ", g.Maker.ID)]++
 	}
 	for range d.IntN(3) {
 		p := part{Name: fmt.Sprint("p", d.IntN(3))}
 		if d.one(2) {
 			p.ID = 1 + d.Int64N(8)
+			d.named[fmt.Sprint("parts ", p.ID)]++
 		}
 		g.Parts = append(g.Parts, p)
 	}
 	if d.one(2) {
-		g.Labels = []label{{fmt.Sprint("l", d.IntN(6)), d.IntN(3)}}
+		g.Labels = []label{d.label()}
 	}
 	return g
 }
@@ -132,8 +140,17 @@ func several[T any](d draw, one func() T) []T {
 	return all
 }
 
-func (d draw) seat() seat   { return seat{d.IntN(3), d.IntN(7), fmt.Sprint("g", d.IntN(3))} }
-func (d draw) label() label { return label{fmt.Sprint("l", d.IntN(7)), d.IntN(3)} }
+func (d draw) seat() seat {
+	s := seat{d.IntN(3), d.IntN(7), fmt.Sprint("g", d.IntN(3))}
+	d.named[fmt.Sprint("seats ", s.Row, s.Place)]++
+	return s
+}
+
+func (d draw) label() label {
+	l := label{fmt.Sprint("l", d.IntN(7)), d.IntN(3)}
+	d.named["labels "+l.Name]++
+	return l
+}
 
 // handle returns the handle, sometimes with settings or a clause that changes how statements run.
 func (d draw) handle() *gorm.DB {

@@ -21,6 +21,7 @@ type pair struct {
 	plain, declared *gorm.DB
 	key             *int64 // the greatest that has been generated
 	refused         map[string]int
+	named           map[string]int // how often the values of a random statement name each row
 }
 
 // tables are the tables of the models, with the number of columns of their keys. Rows are deleted
@@ -188,6 +189,29 @@ func (p *pair) same(name string, s statement) {
 	require.Equal(p.t, plain.affected, declared.affected, "%s: RowsAffected", name)
 	require.Equal(p.t, plain.passed, declared.passed, "%s: what the caller has passed", name)
 	requireMessages(p.t, name, before, declared.rows, messages)
+	p.requireNoDuplicate(name, messages)
+}
+
+// twice is the end of the name of a statement that passes a row twice.
+const twice = "twice"
+
+// requireNoDuplicate requires that no row has two messages. Only a statement that passes a row of a
+// table more than once may update a row there again.
+func (p *pair) requireNoDuplicate(name string, messages []outbox.Record) {
+	p.t.Helper()
+	repeats := map[string]bool{}
+	for row, n := range p.named {
+		table, _, _ := strings.Cut(row, " ")
+		repeats[table] = repeats[table] || n > 1
+	}
+	said := map[string]bool{}
+	for _, m := range messages {
+		op, row, _ := strings.Cut(m.Type, " ")
+		table, _, _ := strings.Cut(row, " ")
+		again := op == "update" && (repeats[table] || strings.HasSuffix(name, twice))
+		require.False(p.t, said[row] && !again, "%s: a duplicate of %s in %q", name, row, rig.TypesOf(messages))
+		said[row] = true
+	}
 }
 
 // documented are the refusals that docs/application.md lists for each dialect, for these tables.

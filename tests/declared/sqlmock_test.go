@@ -1,6 +1,10 @@
 package declared
 
 import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
 	"testing"
 
 	"github.com/DATA-DOG/go-sqlmock"
@@ -41,11 +45,20 @@ func TestEnqueueWithSQLMock(t *testing.T) {
 	}
 }
 
-func TestSkipMigrateDoesNotHideAClosedDatabase(t *testing.T) {
-	conn, _, err := sqlmock.New()
+// failing is a driver that cannot connect, with an error that has no code.
+type failing struct{}
+
+var errHandshake = errors.New("unknown authentication plugin")
+
+func (failing) Connect(context.Context) (driver.Conn, error) { return nil, errHandshake }
+func (failing) Open(string) (driver.Conn, error)             { return nil, errHandshake }
+func (failing) Driver() driver.Driver                        { return failing{} }
+
+func TestSkipMigrateDoesNotHideAnErrorOfARealDriver(t *testing.T) {
+	conn := sql.OpenDB(failing{})
+	defer conn.Close()
+	dialector := mysql.New(mysql.Config{Conn: conn, SkipInitializeWithVersion: true})
+	db, err := gorm.Open(dialector, &gorm.Config{DisableAutomaticPing: true})
 	require.NoError(t, err)
-	db, err := gorm.Open(mysql.New(mysql.Config{Conn: conn, SkipInitializeWithVersion: true}))
-	require.NoError(t, err)
-	_ = conn.Close() // which the mock does not expect
-	require.ErrorContains(t, db.Use(outbox.Plugin{SkipMigrate: true}), "database is closed")
+	require.ErrorIs(t, db.Use(outbox.Plugin{SkipMigrate: true}), errHandshake)
 }

@@ -225,6 +225,10 @@ var saves = map[string]statement{
 		g := gadget{ID: 9, Code: "n", Author: "ana", Parts: []part{{Name: "z"}}}
 		return db.Model(&gadget{}).Where("id = ?", 9).Save(&g), &g
 	},
+	"save a new model without messages by a condition": func(db *gorm.DB) (*gorm.DB, any) {
+		o := order{ID: 9, Lines: []line{{Tenant: "a"}}}
+		return db.Model(&order{}).Where("id = ?", 9).Save(&o), &o
+	},
 	"save with associations": func(db *gorm.DB) (*gorm.DB, any) {
 		g := gadget{
 			ID: 1, Code: "a", Maker: &maker{5, "Ed"}, Parts: []part{{1, nil, "new"}, {0, nil, "z"}},
