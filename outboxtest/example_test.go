@@ -70,7 +70,7 @@ func placeOrder(tx *gorm.DB) error {
 	return err
 }
 
-// TestPlaceOrder is the example of docs/application.md.
+// TestPlaceOrder is the example of docs/testing.md.
 func TestPlaceOrder(t *testing.T) {
 	db := sqlitetest.Open(t) // in memory, with an outbox
 	require.NoError(t, db.Transaction(placeOrder))

@@ -5,7 +5,7 @@
 //	go run . -quick
 //	go run . -workloads A,C1 -contenders outbox,raw-lease -runs 5 -json result.json
 //
-// docs/performance.md explains the workloads and the numbers. README.md has the tables of a run.
+// README.md explains the workloads and has the tables of a run.
 package main
 
 import (

@@ -24,7 +24,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// Applications enqueue on both nodes, and two workers deliver on one, as docs/operations.md advises.
+// Applications enqueue on both nodes, and two workers deliver on one, as docs/mysql.md advises.
 // The nodes refuse transactions that conflict, and no message may be lost or sent twice.
 func TestCluster(t *testing.T) {
 	start := map[string]func(t *testing.T) []*mysqltest.Server{

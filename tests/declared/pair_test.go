@@ -214,7 +214,7 @@ func (p *pair) requireNoDuplicate(name string, messages []outbox.Record) {
 	}
 }
 
-// documented are the refusals that docs/application.md lists for each dialect, for these tables.
+// documented are the refusals that docs/model-messages.md lists for each dialect, for these tables.
 var documented = map[string]string{
 	"postgres": "^$",
 	"sqlite":   "OR REPLACE",

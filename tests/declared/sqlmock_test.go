@@ -15,7 +15,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// The recipe for go-sqlmock in docs/application.md.
+// The recipe for go-sqlmock in docs/testing.md.
 func TestEnqueueWithSQLMock(t *testing.T) {
 	for _, dialect := range []string{"postgres", "mysql"} {
 		conn, mock, err := sqlmock.New()

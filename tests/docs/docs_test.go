@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,7 +26,7 @@ func TestDocumentedCodeCompiles(t *testing.T) {
 			text, err := os.ReadFile(guide)
 			require.NoError(t, err)
 			for _, block := range goBlock.FindAllStringSubmatch(string(text), -1) {
-				require.True(t, strings.Contains(code, dense(block[1])), // whose failure does not print the code
+				assert.True(t, strings.Contains(code, dense(block[1])), // whose failure does not print the code
 					"a snippet of %s is in no Go file:\n%s", guide, block[1])
 			}
 		}

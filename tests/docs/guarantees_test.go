@@ -31,18 +31,16 @@ func TestGuaranteesNameTestsThatExist(t *testing.T) {
 	known := testsBelow(t, "../..")
 	contract, err := os.ReadFile("../../outboxtest/contract/contract.go")
 	require.NoError(t, err)
-	for _, file := range []string{casesFile, "../../docs/guarantees.md"} {
-		text, err := os.ReadFile(file)
-		require.NoError(t, err)
-		matches := namedTest.FindAllStringSubmatch(string(text), -1)
-		require.NotEmpty(t, matches, file)
-		for _, match := range matches {
-			requireTest(t, known, match)
-			if part := match[3]; part != "" {
-				require.Equal(t, "TestContract", match[2], match[0])
-				entry := fmt.Sprintf("{%q, ", part)
-				require.Contains(t, string(contract), entry, "%s: there is no such part", match[0])
-			}
+	text, err := os.ReadFile(casesFile)
+	require.NoError(t, err)
+	matches := namedTest.FindAllStringSubmatch(string(text), -1)
+	require.NotEmpty(t, matches)
+	for _, match := range matches {
+		requireTest(t, known, match)
+		if part := match[3]; part != "" {
+			require.Equal(t, "TestContract", match[2], match[0])
+			entry := fmt.Sprintf("{%q, ", part)
+			require.Contains(t, string(contract), entry, "%s: there is no such part", match[0])
 		}
 	}
 }

@@ -24,7 +24,7 @@ var insertRow = regexp.MustCompile("(?m)^\\| (MySQL, MariaDB|SQLite) \\| `(.+)` 
 
 // TestDocumentedInsertIsDelivered enqueues a message in a trigger, with the statement of the guide.
 func TestDocumentedInsertIsDelivered(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/application.md")
+	guide, err := os.ReadFile("../../docs/enqueueing.md")
 	require.NoError(t, err)
 	require.Contains(t, string(guide), "```sql\n"+insertStatement+"```")
 	inserts := map[string]string{"postgres": insertStatement}

@@ -182,10 +182,10 @@ func TestSecurity_NamesThatAreNoNamesAreRefused(t *testing.T) {
 // sqlBlock is the SQL that the guide gives.
 var sqlBlock = regexp.MustCompile("(?s)```sql\n(.*?)```")
 
-// The roles get the rights that docs/guarantees.md lists, and no more.
+// The roles get the rights that docs/security.md lists, and no more.
 func TestSecurity_RolesNeedFewRights(t *testing.T) {
 	r := rig.New(t)
-	guide, err := os.ReadFile("../../docs/guarantees.md")
+	guide, err := os.ReadFile("../../docs/security.md")
 	require.NoError(t, err)
 	blocks := sqlBlock.FindAllSubmatch(guide, -1)
 	require.Len(t, blocks, 1)

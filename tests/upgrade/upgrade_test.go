@@ -52,9 +52,9 @@ func TestUpgrade(t *testing.T) {
 // TestUpgradeByStatements is for applications that migrate with another tool.
 func TestUpgradeByStatements(t *testing.T) {
 	t.Parallel()
-	changelog, err := os.ReadFile("../../CHANGELOG.md")
+	guide, err := os.ReadFile("../../docs/upgrading.md")
 	require.NoError(t, err)
-	_, rest, found := strings.Cut(string(changelog), "```sql\n")
+	_, rest, found := strings.Cut(string(guide), "```sql\n")
 	require.True(t, found, "the statements for MySQL")
 	alter, _, _ := strings.Cut(rest, "```")
 	for _, upgrade := range []struct{ dump, dialect, before string }{

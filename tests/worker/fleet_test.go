@@ -12,7 +12,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// TestAFleetDeliversFromEachDatabase runs the example of docs/scaling.md.
+// TestAFleetDeliversFromEachDatabase runs the example of docs/sharding.md.
 func TestAFleetDeliversFromEachDatabase(t *testing.T) {
 	mail := &rig.Mailbox{}
 	transports := map[string]outbox.Transport{"email": mail}

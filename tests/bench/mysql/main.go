@@ -3,7 +3,7 @@
 //
 //	go run ./mysql -n 100000 -runs 5
 //
-// docs/performance.md of the repository explains the numbers.
+// tests/bench/README.md explains the numbers.
 package main
 
 import (

@@ -4,7 +4,7 @@
 //
 //	go run ./steady -engines postgres,mariadb -age 10s
 //
-// docs/performance.md of the repository explains the numbers.
+// tests/bench/README.md explains the numbers.
 package main
 
 import (

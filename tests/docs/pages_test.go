@@ -1,0 +1,72 @@
+package docs
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// maxWords is the length at which a guide should be split. design.md is exempt.
+const maxWords = 1500
+
+func TestEveryGuideIsShortAndInTheIndex(t *testing.T) {
+	guides, err := filepath.Glob("../../docs/*.md")
+	require.NoError(t, err)
+	index := read(t, "../../docs/README.md")
+	for _, guide := range guides {
+		name := filepath.Base(guide)
+		require.True(t, name == "README.md" || strings.Contains(index, "]("+name+")"),
+			"the index does not link to %s", name)
+		if name != "design.md" {
+			require.LessOrEqual(t, len(strings.Fields(read(t, guide))), maxWords, "words in %s", name)
+		}
+	}
+}
+
+func TestEveryAlertHasARemedy(t *testing.T) {
+	names := func(pattern, file string) (found []string) {
+		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(read(t, file), -1) {
+			found = append(found, match[1])
+		}
+		return found
+	}
+	alerts := names(`- alert: (\w+)`, "../../oteloutbox/prometheus/outbox.rules.yml")
+	require.NotEmpty(t, alerts)
+	require.ElementsMatch(t, alerts,
+		names("(?m)^\\| `(Outbox\\w+)` \\| .+ \\| .+ \\|$", "../../docs/monitoring.md"))
+}
+
+// guideName matches a guide's path in a comment or a message, but not within a URL.
+var guideName = regexp.MustCompile(`(?:^|[^/\w])(docs/[\w-]+\.md)(?:#([\w-]+))?`)
+
+func TestCodeMentionsOnlyGuidesThatExist(t *testing.T) {
+	extensions := []string{".go", ".sh", ".yml", ".html", ".json"}
+	err := filepath.WalkDir("../..", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || !slices.Contains(extensions, filepath.Ext(path)) {
+			return err
+		}
+		text := read(t, path)
+		if !strings.Contains(text, "docs/") {
+			return nil
+		}
+		root, err := filepath.Rel(filepath.Dir(path), "../..")
+		for _, match := range guideName.FindAllStringSubmatch(text, -1) {
+			requireTarget(t, path, filepath.Join(root, match[1]), match[2])
+		}
+		return err
+	})
+	require.NoError(t, err)
+}
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	return string(text)
+}
