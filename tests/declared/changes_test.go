@@ -224,7 +224,7 @@ var others = map[string]statement{
 		r := db.Session(&gorm.Session{DryRun: true}).Model(&gadget{}).Where("live").Update("count", 9)
 		return r, r.Statement.SQL.String()
 	},
-	"prepared": func(db *gorm.DB) (*gorm.DB, any) {
+	"prepared, and the same row " + twice: func(db *gorm.DB) (*gorm.DB, any) {
 		db = db.Session(&gorm.Session{PrepareStmt: true})
 		all := []gadget{{Code: "b", Count: 9}, {Code: "n"}}
 		if r := db.Clauses(onCode()).Create(&all); r.Error != nil {
