@@ -236,8 +236,8 @@ func (m *machine) letGo(t *rapid.T) {
 		h.cancel()
 		attempted = h.claims[:h.inside()]
 	}
-	// After a refusal, what was written before is told from another claim's writing by the record,
-	// which says nothing where it has been deleted.
+	// If the sent records are deleted and the other outcomes refused, the processor reads back which
+	// outcomes it has written. A deleted record does not tell who deleted it.
 	all, forget := m.draw(t, attempted, !m.oracle.deleteSent)
 	h.worker.pool.set(noFault, forget)
 	h.script.tell(all)
