@@ -19,30 +19,28 @@ const maxChunk = 10000
 // PurgeOptions selects the records that [Purge] deletes. Either Before or OlderThan is required.
 // Pending and processing records are never deleted.
 type PurgeOptions struct {
-	Before    time.Time     // records that ended before this time
-	OlderThan time.Duration // or records that ended longer ago than this, by the database clock
-	Filter    Filter        // only these records; zero: all. Its Limit is the maximum number
+	Before    time.Time     // records that finished before this time
+	OlderThan time.Duration // or that finished longer ago than this, by the database clock
+	Filter    Filter        // optional; its Limit caps the number deleted
 	DryRun    bool          // count the records without deleting them
-	ChunkSize int           // records examined per statement, 1 to 10,000; zero: 1000
+	ChunkSize int           // records examined per statement, 1 to 10,000; defaults to 1000
 
-	// Progress is called after each chunk, with the number of records deleted so far. Nil: it is
-	// not called.
+	// Progress, if set, is called after each chunk with the number of records deleted so far.
 	Progress func(done int64)
 }
 
-// Purge deletes records that ended before a given time, and returns their number. Their idempotency
-// keys can then be used again. Messages that block their ordering key are kept. A Recipient
-// matches as it does for [Redact].
+// Purge deletes records that finished before a given time and returns the number deleted. Their
+// idempotency keys can then be reused. Messages that block their ordering key are kept.
+// Filter.Recipient matches as it does for [Redact].
 //
-// Purge works in short transactions of its own, with pauses that leave the database to the
-// processors. It stops when the context of the handle ends. Records deleted by then stay deleted
-// and are counted. Only the statement that the context interrupted is not counted, although the
-// database may still complete it.
+// Purge runs its own short transactions, sleeping between them to leave capacity for processors. It
+// stops when db's context is done. Records deleted by then stay deleted and are included in the
+// count. The interrupted statement is not counted, although the database may still complete it.
 func Purge(db *gorm.DB, o PurgeOptions) (int64, error) {
 	return Plugin{}.Purge(db, o)
 }
 
-// Purge is like the function [Purge], for the plugin's table.
+// Purge is like the package-level [Purge] but uses the plugin's table.
 func (p Plugin) Purge(db *gorm.DB, o PurgeOptions) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -95,41 +93,39 @@ func terminalStatuses() []Status {
 	return slices.DeleteFunc(slices.Clone(statuses), func(s Status) bool { return !s.Terminal() })
 }
 
-// RedriveOptions selects the records for [Redrive] or [SendAgain], and sets how fast they are due.
+// RedriveOptions selects and paces the records for [Redrive] or [SendAgain].
 type RedriveOptions struct {
-	// Filter selects the records. Its Limit is the maximum number. Without Statuses, it selects
-	// rejected and failed ones for Redrive. StatusPending adds those that wait for a retry.
+	// Filter selects the records, up to its Limit. For Redrive, Statuses defaults to rejected and
+	// failed; add StatusPending to include messages that are waiting for a retry.
 	Filter Filter
-	// Rate is how many of the records become due per second, so that the provider is not
-	// overloaded. 0.001 to 1,000,000; zero: all at once.
+	// Rate is how many records become due per second, from 0.001 to 1,000,000, to avoid overloading
+	// the provider. Zero makes them all due at once.
 	Rate float64
-	// NewRecipient is the corrected address to which SendAgain sends the copies. The Filter must
-	// then have IDs, a MessageID or a Recipient. Redrive refuses it: see [Revise]. Empty:
-	// unchanged.
+	// NewRecipient, if set, is the corrected address that SendAgain sends the copies to. Filter
+	// must then set IDs, MessageID or Recipient. Redrive rejects it; use [Revise] instead.
 	NewRecipient string
 	// DryRun counts the records without changing them.
 	DryRun bool
-	// Progress is called after each chunk, with the number of records redriven so far. Nil: it is
-	// not called.
+	// Progress, if set, is called after each chunk with the number of records processed so far.
 	Progress func(done int64)
 }
 
-// Redrive sends rejected and failed messages again, and returns their number. Their records become
-// pending with a new budget of attempts, and are due at once or at o.Rate per second. Records that
-// died first come first.
+// Redrive requeues rejected and failed messages and returns the number requeued. They become
+// pending with their attempts reset, and are due immediately or at o.Rate per second, in the order
+// in which they died.
 //
-// Redrive leaves out messages that [TopicConfig].Before has dropped, unless the filter has their
-// Category, which is suppressed, their Code, or an id or idempotency key.
+// Redrive skips messages that [TopicConfig].Before dropped, unless the filter selects them by
+// Category (suppressed), Code, ID or idempotency key.
 //
-// If the Statuses of the filter contain StatusPending, Redrive also retries the messages that wait
-// for their next attempt after a failed one, for example because the provider works again. They are
-// due at once or at o.Rate per second, those enqueued first before the others, and keep their
-// attempts. Redrive changes no other records, even if the filter selects them. If two calls
-// overlap, only one of them redrives a record. Redrive works in short transactions of its own and
-// stops when the context of the handle ends. Interrupted calls count records as [Purge] does.
+// If the filter's Statuses include StatusPending, Redrive also retries messages that are in backoff
+// after a failed attempt, for example once the provider has recovered. These keep their attempt
+// counts and are due immediately or at o.Rate per second, in enqueue order. Redrive changes no
+// other records, even if the filter matches them. If two calls overlap, each record is redriven
+// only once. Redrive runs its own short transactions and stops when db's context is done. An
+// interrupted call counts records as [Purge] does.
 func Redrive(db *gorm.DB, o RedriveOptions) (int64, error) { return Plugin{}.Redrive(db, o) }
 
-// Redrive is like the function [Redrive], for the plugin's table.
+// Redrive is like the package-level [Redrive] but uses the plugin's table.
 func (p Plugin) Redrive(db *gorm.DB, o RedriveOptions) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -166,24 +162,22 @@ func (in *installation) redriveSelection(db *gorm.DB, o RedriveOptions) (store.F
 	return selection, err
 }
 
-// CancelOptions selects the messages that [CancelAll] withdraws.
+// CancelOptions selects the messages for [CancelAll] or [Redact].
 type CancelOptions struct {
-	// Filter selects the messages. Its Limit is the maximum number.
+	// Filter selects the messages, up to its Limit.
 	Filter Filter
-	// DryRun counts the messages without withdrawing them.
+	// DryRun counts the messages without changing them.
 	DryRun bool
-	// Progress is called after each chunk, with the number of messages withdrawn so far. Nil: it is
-	// not called.
+	// Progress, if set, is called after each chunk with the number of messages changed so far.
 	Progress func(done int64)
 }
 
-// CancelAll withdraws the same messages as [Cancel], but in short transactions of its own, so that
-// it can withdraw many while workers are running. It leaves messages that are enqueued after it
-// began. It stops when the context of the handle ends. Interrupted calls count messages as [Purge]
-// does.
+// CancelAll cancels the same messages as [Cancel] but runs its own short transactions, so it can
+// cancel many messages while workers are running. It ignores messages enqueued after it starts, and
+// stops when db's context is done. An interrupted call counts messages as [Purge] does.
 func CancelAll(db *gorm.DB, o CancelOptions) (int64, error) { return Plugin{}.CancelAll(db, o) }
 
-// CancelAll is like the function [CancelAll], for the plugin's table.
+// CancelAll is like the package-level [CancelAll] but uses the plugin's table.
 func (p Plugin) CancelAll(db *gorm.DB, o CancelOptions) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -202,22 +196,21 @@ func (p Plugin) CancelAll(db *gorm.DB, o CancelOptions) (int64, error) {
 	return n, wrap("cancel", err)
 }
 
-// SendAgain sends messages once more that the provider has accepted, and returns their number. Use
-// it if a message never arrived, or if its content was wrong. The recipient may get it twice: the
-// provider accepted the first, and cannot recognize the second as a repeat.
+// SendAgain resends messages that the provider already accepted and returns the number resent. Use
+// it when a message never arrived or had the wrong content. The recipient may get both, because the
+// provider cannot recognize the second message as a duplicate.
 //
-// Each message is enqueued as a copy, with a new MessageID and ProviderKey and all attempts. The
-// CopyID of the old record and Replaces of the new one connect the two. The idempotency key stays
-// with the old record. The copies are due at once or at o.Rate per second.
+// Each message is enqueued as a copy with a new MessageID and ProviderKey and a full set of
+// attempts. The original's CopyID and the copy's Replaces link the two, and the original keeps the
+// idempotency key. Copies are due immediately or at o.Rate per second.
 //
-// SendAgain only changes sent messages. It leaves out those that have expired or that [Redact] has
-// emptied. It also leaves out those that have a copy, and the copies themselves, so that it can be
-// repeated after an interrupt. To send a copy again, select it by IDs or MessageID. A filter with
-// All is refused. SendAgain works in short transactions of its own, and counts records as [Purge]
-// does.
+// SendAgain applies only to sent messages, and skips those that have expired or been emptied by
+// [Redact]. It also skips copies and messages that already have a copy, so it is safe to rerun
+// after an interruption. To resend a copy, select it by IDs or MessageID. Filter.All is not
+// allowed. SendAgain runs its own short transactions and counts records as [Purge] does.
 func SendAgain(db *gorm.DB, o RedriveOptions) (int64, error) { return Plugin{}.SendAgain(db, o) }
 
-// SendAgain is like the function [SendAgain], for the plugin's table.
+// SendAgain is like the package-level [SendAgain] but uses the plugin's table.
 func (p Plugin) SendAgain(db *gorm.DB, o RedriveOptions) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -266,27 +259,27 @@ func (in *installation) sentSelection(db *gorm.DB, o RedriveOptions) (store.Filt
 	return selection, err
 }
 
-// Redact deletes the content of messages, for example because a person asks for it, and returns
-// their number. It deletes recipient, payload, headers, error text and the provider's id. The
-// record stays as proof that there was a message, with its own ids and keys, its times and its
-// attempts, and RedactedAt is set. To delete the records too, use [Purge].
+// Redact erases the content of messages, for example on a data deletion request, and returns the
+// number redacted. It deletes the recipient, payload, headers, error text and provider ID, and sets
+// RedactedAt. The record remains as evidence that the message existed, with its IDs, keys, times
+// and attempts. To delete the records too, use [Purge].
 //
-// A Recipient that is an e-mail address matches in any case and with any display name. A filter
-// with ids or an idempotency key also selects the copies that [SendAgain] has made. A filter with
-// All is refused.
+// If Filter.Recipient is an email address, it matches case-insensitively and ignores display names.
+// A filter by ID or idempotency key also matches copies made by [SendAgain]. Filter.All is not
+// allowed.
 //
-// Without its content, a message cannot be sent. Redact therefore cancels pending, rejected and
-// failed messages. A cancelled message would give up its idempotency key, so one with a key ends as
-// rejected instead, with the category suppressed and the code redacted.
+// A message without content cannot be sent, so Redact cancels pending, rejected and failed
+// messages. Because cancelling would free the idempotency key, a message that has one is instead
+// marked rejected, with the category suppressed and the code redacted.
 //
-// Redact waits for records that other transactions have locked. It leaves out messages that are
-// being sent: check with [Remaining], and repeat the call when they have ended.
+// Redact waits for records locked by other transactions. It skips messages that are in flight:
+// check with [Remaining], and call Redact again when they have finished.
 //
-// Redact works in short transactions of its own, and counts records as [Purge] does. The database
-// keeps the old content until it has cleaned up, and archives and backups keep it.
+// Redact runs its own short transactions and counts records as [Purge] does. The old content
+// remains in the database's files until it reclaims the space, and in archives and backups.
 func Redact(db *gorm.DB, o CancelOptions) (int64, error) { return Plugin{}.Redact(db, o) }
 
-// Redact is like the function [Redact], for the plugin's table.
+// Redact is like the package-level [Redact] but uses the plugin's table.
 func (p Plugin) Redact(db *gorm.DB, o CancelOptions) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -321,26 +314,26 @@ func (in *installation) personal(f Filter) (store.Filter, error) {
 	return selection, err
 }
 
-// Remainder counts messages that still have their content, by the reason. In JSON, its fields have
-// lower-case names.
+// Remainder counts messages that still have their content, by reason. JSON field names are lower
+// case.
 type Remainder struct {
 	// Sending counts messages that a worker has claimed. Neither Redact nor Purge changes them.
 	Sending int64 `json:"sending"`
-	// Pending counts messages that wait. Purge never deletes them.
+	// Pending counts pending messages, which Purge never deletes.
 	Pending int64 `json:"pending"`
-	// Ended counts messages that have ended. Purge leaves those that are locked or block a key.
+	// Ended counts finished messages. Purge skips those that are locked or block an ordering key.
 	Ended int64 `json:"ended"`
 }
 
-// Total returns the number of all remaining messages.
+// Total returns the total number of remaining messages.
 func (r Remainder) Total() int64 { return r.Sending + r.Pending + r.Ended }
 
-// Remaining counts the messages that a filter selects, as it does for [Redact], and that still have
-// their content. After Redact or [Purge], a Total of zero means that the deletion is complete. The
-// Limit of the filter is ignored. An invalid filter causes an [ErrInvalid].
+// Remaining counts the messages that match f, as in [Redact], and still have their content. After
+// Redact or [Purge], a Total of zero means that the deletion is complete. f.Limit is ignored. An
+// invalid filter causes an [ErrInvalid].
 func Remaining(db *gorm.DB, f Filter) (Remainder, error) { return Plugin{}.Remaining(db, f) }
 
-// Remaining is like the function [Remaining], for the plugin's table.
+// Remaining is like the package-level [Remaining] but uses the plugin's table.
 func (p Plugin) Remaining(db *gorm.DB, f Filter) (r Remainder, err error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -364,9 +357,9 @@ func (p Plugin) Remaining(db *gorm.DB, f Filter) (r Remainder, err error) {
 	return r, wrap("count remaining", err)
 }
 
-// Masked returns the record for a viewer who may not see recipients. It replaces an ExternalID that
-// is known to contain the recipient with "(hidden)": WhatsApp encodes the phone number in its ids.
-// The other fields are unchanged, so read the record without Reveal.
+// Masked returns a copy of the record for viewers who may not see recipients. It replaces an
+// ExternalID known to contain the recipient with "(hidden)"; WhatsApp encodes the phone number in
+// its IDs. Other fields are unchanged, so load the record without Reveal.
 func (r Record) Masked() Record {
 	if r.ExternalID != nil && strings.HasPrefix(*r.ExternalID, "wamid.") {
 		masked := hidden

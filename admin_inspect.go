@@ -16,31 +16,30 @@ import (
 
 // ListOptions selects the records that [List] returns.
 type ListOptions struct {
-	Filter Filter // Limit is the page size: 1 to 1000; zero: 50
-	After  Record // last record of the previous page; zero: first page
-	Reveal bool   // include payload, headers and recipient, which are empty otherwise
+	Filter Filter // Limit is the page size, 1 to 1000; defaults to 50
+	After  Record // last record of the previous page; zero for the first page
+	Reveal bool   // include the payload, headers and recipient, which are otherwise empty
 }
 
 // List returns one page of records. To list all records, use Filter{All: true}.
 //
-// The order depends on the Statuses of the filter:
+// The order depends on the filter's Statuses:
 //
 //   - only pending or processing: by topic, then by due time, earliest first
-//   - only rejected, failed, cancelled or expired: last ended first
+//   - only rejected, failed, cancelled or expired: most recently finished first
 //   - anything else: newest first
 //
-// To get the next page, set After to the last record of the current page. Changes between two pages
-// do not cause other records to be skipped or repeated, even if the last record itself has changed
-// or been deleted.
+// To get the next page, set After to the last record of the current page. Concurrent changes do not
+// cause other records to be skipped or repeated, even if that last record is changed or deleted.
 //
-// A page is fast in a table of any size if the filter has one of the first two kinds of Statuses,
-// IDs, an IdempotencyKey or a MessageID, or selects sent records by time. For other filters, List
-// scans from the newest record down, which is slow if few records match. IDFrom limits the scan.
+// List is fast on a table of any size if the filter uses one of the first two groups of Statuses,
+// sets IDs, IdempotencyKey or MessageID, or selects sent records by time. Otherwise it scans
+// backward from the newest record, which is slow when few records match. IDFrom bounds the scan.
 func List(db *gorm.DB, o ListOptions) ([]Record, error) {
 	return Plugin{}.List(db, o)
 }
 
-// List is like the function [List], for the plugin's table.
+// List is like the package-level [List] but uses the plugin's table.
 func (p Plugin) List(db *gorm.DB, o ListOptions) ([]Record, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -49,15 +48,15 @@ func (p Plugin) List(db *gorm.DB, o ListOptions) ([]Record, error) {
 	return in.list(db, o)
 }
 
-// GetOptions are the options of [Get].
+// GetOptions are the options for [Get].
 type GetOptions struct {
-	Reveal bool // include payload, headers and recipient, which are empty otherwise
+	Reveal bool // include the payload, headers and recipient, which are otherwise empty
 }
 
-// Get returns one record. The error wraps gorm.ErrRecordNotFound if there is none.
+// Get returns one record. If it does not exist, the error wraps gorm.ErrRecordNotFound.
 func Get(db *gorm.DB, id int64, o GetOptions) (Record, error) { return Plugin{}.Get(db, id, o) }
 
-// Get is like the function [Get], for the plugin's table.
+// Get is like the package-level [Get] but uses the plugin's table.
 func (p Plugin) Get(db *gorm.DB, id int64, o GetOptions) (Record, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -66,11 +65,11 @@ func (p Plugin) Get(db *gorm.DB, id int64, o GetOptions) (Record, error) {
 	return in.get(db, id, o.Reveal)
 }
 
-// Count returns the number of records that match a filter, up to its Limit. For example, it shows
-// how many records [Redrive] or [Cancel] would affect. It reads every record that it counts.
+// Count returns the number of records that match f, up to f.Limit, for example to preview a
+// [Redrive] or [Cancel]. It reads every record that it counts.
 func Count(db *gorm.DB, f Filter) (int64, error) { return Plugin{}.Count(db, f) }
 
-// Count is like the function [Count], for the plugin's table.
+// Count is like the package-level [Count] but uses the plugin's table.
 func (p Plugin) Count(db *gorm.DB, f Filter) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -140,46 +139,43 @@ func (in *installation) get(db *gorm.DB, id int64, reveal bool) (Record, error) 
 	return records[0], nil
 }
 
-// SearchOptions selects the records that [Search] returns. Text, Filter or both are required.
+// SearchOptions selects the records that [Search] returns. Set Text, Filter or both.
 type SearchOptions struct {
-	// Text is what somebody knows about a message: the id of its record, its message id, its
-	// idempotency key or its ordering key, exactly.
+	// Text is matched exactly against the record ID, message ID, idempotency key and ordering key.
 	Text string
-	// Recipients also finds messages whose recipient is the Text. Recipients are personal data, so
-	// ask only for those who may see them.
+	// Recipients also matches Text against recipients. Recipients are personal data, so set it only
+	// for users who may see them.
 	Recipients bool
-	// Filter selects the records. Its Limit is the page size: 1 to 1000; zero: 50.
+	// Filter selects the records. Its Limit is the page size, from 1 to 1000, and defaults to 50.
 	Filter Filter
-	// After is the Next of the previous result. Zero: the search begins.
+	// After is the previous result's Next, or zero to start a search.
 	After Record
-	// Reveal includes payload, headers and recipient, which are empty otherwise.
+	// Reveal includes the payload, headers and recipient, which are otherwise empty.
 	Reveal bool
 }
 
-// SearchResult contains the records that [Search] has found.
+// SearchResult is one page of results from [Search].
 type SearchResult struct {
-	// Records are the records in the order of [List].
+	// Records are the matches, in the same order as in [List].
 	Records []Record
-	// Next continues the search as the After of another call. Its ID is zero if there is nothing
-	// left to search.
+	// Next is the After value that continues the search. Its ID is zero if the search is complete.
 	Next Record
-	// Since is set if the search has stopped before its end. It has found all messages that were
-	// enqueued since then.
+	// Since is set if the search ran out of time. It has covered every message enqueued since then.
 	Since time.Time
 }
 
 // searchFor is how long a search reads the table before it returns what it has found.
 const searchFor = 500 * time.Millisecond
 
-// Search is like [List], but answers within about a second in a table of any size. If no index
-// helps, it reads from the newest record down and stops after half a second, whatever it has found.
-// The result then says how far it has come, and Next continues.
+// Search is like [List] but returns within about a second on a table of any size. If no index
+// applies, it scans backward from the newest record and stops after half a second with whatever it
+// has found. The result says how far it got and how to continue.
 //
-// An index on (recipient, id) or (ordering_key, id) lets it find all records at once. Each index
-// costs every message, so the outbox creates neither.
+// With an index on (recipient, id) or (ordering_key, id), it finds all matches in one call. The
+// outbox creates neither, because every index slows down every message.
 func Search(db *gorm.DB, o SearchOptions) (SearchResult, error) { return Plugin{}.Search(db, o) }
 
-// Search is like the function [Search], for the plugin's table.
+// Search is like the package-level [Search] but uses the plugin's table.
 func (p Plugin) Search(db *gorm.DB, o SearchOptions) (SearchResult, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -307,14 +303,14 @@ func (o SearchOptions) exact() (filters []Filter) {
 	return filters
 }
 
-// Explain describes in one sentence why a record has not been sent, and when that will change. One
-// more sentence follows for each failed attempt in its History. The text contains neither the
-// payload nor the recipient. The error wraps gorm.ErrRecordNotFound if there is no such record.
+// Explain describes in one sentence why a message has not been sent and when that will change,
+// followed by one sentence for each failed attempt in its History. The result contains neither the
+// payload nor the recipient. If the record does not exist, the error wraps gorm.ErrRecordNotFound.
 func Explain(db *gorm.DB, id int64) (string, error) {
 	return Plugin{}.Explain(db, id)
 }
 
-// Explain is like the function [Explain], for the plugin's table.
+// Explain is like the package-level [Explain] but uses the plugin's table.
 func (p Plugin) Explain(db *gorm.DB, id int64) (string, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -352,11 +348,11 @@ func (r Record) explained() explain.Record {
 	return e
 }
 
-// Now returns the time of the database clock. The times of records, filters and pauses refer to
-// this clock.
+// Now returns the current time on the database clock, which all times in records, filters and
+// pauses refer to.
 func Now(db *gorm.DB) (time.Time, error) { return Plugin{}.Now(db) }
 
-// Now is like the function [Now], for the plugin's table.
+// Now is like the package-level [Now] but uses the plugin's table.
 func (p Plugin) Now(db *gorm.DB) (time.Time, error) {
 	in, err := p.find(db)
 	if err != nil {

@@ -9,14 +9,13 @@ import (
 	"gorm.io/gorm"
 )
 
-// Lane identifies a unit of delivery that can be held: a topic, or a topic for one tenant or for
-// one type of messages. Its state is stored in the database and applies to all processes.
+// Lane is a unit of delivery that can be held: a topic, or one tenant or message type within a
+// topic. Its state is stored in the database and applies to all processes.
 type Lane struct {
 	Topic    string `json:"topic"`     // required; the topic need not have messages yet
-	TenantID string `json:"tenant_id"` // empty: all tenants
-	// Type is the type of the messages, such as a newsletter, while the others of the topic go on.
-	// Only [Pause] holds a type. Workers of commit be76d6c deliver it nevertheless. Empty: all
-	// types.
+	TenantID string `json:"tenant_id"` // empty means all tenants
+	// Type selects one message type, such as a newsletter, while the rest of the topic keeps
+	// flowing. Empty means all types. Only [Pause] can hold a type.
 	Type string `json:"type"`
 }
 
@@ -25,21 +24,20 @@ type Lane struct {
 type PauseOptions struct {
 	Until time.Time     // end of the pause, by the database clock
 	For   time.Duration // duration of the pause, instead of Until
-	Note  string        // who paused it and why, for other operators; at most 200 characters
+	Note  string        // who paused the lane and why; at most 200 characters
 }
 
-// Pause stops the delivery of a topic, or of a topic for one tenant, in all processes. No attempt
-// starts later than one PollInterval after Pause has returned. Attempts that have started finish
-// normally.
+// Pause stops delivery on a lane in all processes. No attempt starts more than one PollInterval
+// after Pause returns. Attempts already in flight finish normally.
 //
 // Waiting messages keep their position, attempts and due time, and can still be cancelled. A
 // message whose ExpiresAt passes during the pause is not sent; it expires when the pause ends.
 //
-// A second Pause replaces the first. Pause returns [ErrNotInstalled] or [ErrInvalid] if it is
-// called incorrectly.
+// Pausing a lane again replaces the earlier pause. Pause returns [ErrNotInstalled] if db has no
+// outbox, and [ErrInvalid] if an argument is invalid.
 func Pause(db *gorm.DB, lane Lane, o PauseOptions) error { return Plugin{}.Pause(db, lane, o) }
 
-// Pause is like the function [Pause], for the plugin's table.
+// Pause is like the package-level [Pause] but uses the plugin's table.
 func (p Plugin) Pause(db *gorm.DB, lane Lane, o PauseOptions) error {
 	in, err := p.find(db)
 	if err != nil {
@@ -83,19 +81,19 @@ func (o PauseOptions) validate() (found check.Problems) {
 	return found
 }
 
-// Resume ends the hold of a lane and reports whether the lane was held. It ends pauses as well as
-// holds that the answers of a provider caused. Resuming a topic does not resume its tenants, which
-// are separate lanes. Processors notice the change within one PollInterval.
+// Resume lifts the hold on a lane and reports whether the lane was held. It lifts both pauses and
+// holds caused by the provider's responses. Resuming a topic does not resume its tenants, which are
+// separate lanes. Processors notice the change within one PollInterval.
 //
-// The few messages that the provider itself refused keep their due times: they wait as long as it
-// asked.
+// The few messages that the provider itself turned away keep their due times, so they wait as long
+// as it asked.
 //
-// Resume of a tenant makes the waiting messages due again in short transactions, and waits for
-// those that another transaction has locked. If it returns an error, the lane itself may be
-// resumed: call it again for the remaining messages.
+// Resuming a tenant makes its waiting messages due again in short transactions, waiting for any
+// that another transaction has locked. If Resume returns an error, the lane may already be resumed;
+// call Resume again for the remaining messages.
 func Resume(db *gorm.DB, lane Lane) (bool, error) { return Plugin{}.Resume(db, lane) }
 
-// Resume is like the function [Resume], for the plugin's table.
+// Resume is like the package-level [Resume] but uses the plugin's table.
 func (p Plugin) Resume(db *gorm.DB, lane Lane) (bool, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -109,23 +107,23 @@ func (p Plugin) Resume(db *gorm.DB, lane Lane) (bool, error) {
 	return resumed, wrap("resume", err)
 }
 
-// LaneState describes a lane that is held.
+// LaneState describes a held lane.
 type LaneState struct {
 	Lane
-	// Reason is paused, rate_limited or breaker_open, or refused if a worker of an earlier version
-	// set the hold. A pause hides the other reasons.
+	// Reason is paused, rate_limited or breaker_open, or refused if an older worker set the hold. A
+	// pause takes precedence over the other reasons.
 	Reason policy.HoldReason `json:"reason"`
-	// Until is the end of the hold. Nil: until Resume. In the past: one message is tried as a
-	// probe, and its outcome decides whether the hold ends.
+	// Until is when the hold ends, or nil if it lasts until Resume. Once it has passed, one message
+	// is sent as a probe, and its outcome decides whether the hold is lifted.
 	Until *time.Time `json:"until"`
-	// Note is the note of the operator who paused the lane.
+	// Note is the note left by the operator who paused the lane.
 	Note string `json:"note"`
 }
 
-// Lanes returns the lanes that are held, ordered by topic and tenant. Usually there are none.
+// Lanes returns the held lanes, ordered by topic and tenant. Usually there are none.
 func Lanes(db *gorm.DB) ([]LaneState, error) { return Plugin{}.Lanes(db) }
 
-// Lanes is like the function [Lanes], for the plugin's table.
+// Lanes is like the package-level [Lanes] but uses the plugin's table.
 func (p Plugin) Lanes(db *gorm.DB) ([]LaneState, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -162,21 +160,21 @@ func (in *installation) laneID(lane Lane, found ...error) (store.LaneID, error) 
 	return id, wrong.Err("lane")
 }
 
-// TenantRate is a rate that an operator has given a tenant; see [SetRate].
+// TenantRate is a rate limit that an operator has set for one tenant; see [SetRate].
 type TenantRate struct {
-	Topic     string  `json:"topic"`      // of the messages
-	TenantID  string  `json:"tenant_id"`  // whose messages they are
+	Topic     string  `json:"topic"`      // the topic that the limit applies to
+	TenantID  string  `json:"tenant_id"`  // the tenant being limited
 	PerSecond float64 `json:"per_second"` // messages per second; 0.001 to 1,000,000
 	Note      string  `json:"note"`       // who set it and why, for other operators
 }
 
-// SetRate limits how many messages of a tenant all processes together start to deliver in a topic,
-// for example because the tenant floods it. The rate holds from the next claims on, until SetRate
-// is called with a PerSecond of zero. It replaces a [policy.Rate] per tenant, and applies besides
-// one of the whole topic. Workers of commit be76d6c do not know it.
+// SetRate limits how fast one tenant's deliveries on a topic start across all processes, for
+// example when the tenant is flooding the topic. The limit applies from the next claim until
+// SetRate is called with a PerSecond of zero. It overrides a per-tenant [policy.Rate] and applies
+// in addition to a topic-wide one.
 func SetRate(db *gorm.DB, r TenantRate) error { return Plugin{}.SetRate(db, r) }
 
-// SetRate is like the function [SetRate], for the plugin's table.
+// SetRate is like the package-level [SetRate] but uses the plugin's table.
 func (p Plugin) SetRate(db *gorm.DB, r TenantRate) error {
 	in, err := p.find(db)
 	if err != nil {
@@ -193,10 +191,10 @@ func (p Plugin) SetRate(db *gorm.DB, r TenantRate) error {
 	return wrap("set rate", in.store.SetRate(db, id, store.Thousandths(r.PerSecond), r.Note))
 }
 
-// Rates returns the rates that [SetRate] has set, ordered by topic and tenant.
+// Rates returns the limits set with [SetRate], ordered by topic and tenant.
 func Rates(db *gorm.DB) ([]TenantRate, error) { return Plugin{}.Rates(db) }
 
-// Rates is like the function [Rates], for the plugin's table.
+// Rates is like the package-level [Rates] but uses the plugin's table.
 func (p Plugin) Rates(db *gorm.DB) ([]TenantRate, error) {
 	in, err := p.find(db)
 	if err != nil {

@@ -19,42 +19,43 @@ type OperationState string
 const (
 	OperationRunning  OperationState = "running"
 	OperationFinished OperationState = "finished"
-	OperationStopped  OperationState = "stopped" // somebody stopped it; what it did stays done
-	OperationFailed   OperationState = "failed"  // by an error; what it did stays done
-	OperationLost     OperationState = "lost"    // its process died, or has lost the database
+	OperationStopped  OperationState = "stopped" // stopped on request; changes so far remain
+	OperationFailed   OperationState = "failed"  // returned an error; changes so far remain
+	OperationLost     OperationState = "lost"    // its process crashed or lost the database
 )
 
-// Operation records what a person did: a pause, or a change of many messages such as a [Redrive].
-// All processes see it, and each can stop it. The command outbox and the dashboard record their
-// operations. An application can do so for its own tools.
+// Operation is an audit record of an operator's action, such as a pause or a [Redrive]. Every
+// process can see it and stop it. The outbox command and the dashboard record their actions as
+// operations, and your own tools can do the same.
 type Operation struct {
-	// ID is set when the operation has begun. Ids increase.
+	// ID is set by BeginOperation. IDs increase.
 	ID int64 `json:"id"`
-	// Action is a name such as redrive, at most 200 characters. Required.
+	// Action is a name such as "redrive". Required; at most 200 characters.
 	Action string `json:"action"`
-	// Actor is who did it, at most 200 characters. It may be empty.
+	// Actor is who performed the action. Optional; at most 200 characters.
 	Actor string `json:"actor"`
 	// Filter selects the messages. Its Recipient is stored as "(hidden)", and at most 1000 IDs are
 	// stored.
 	Filter Filter `json:"filter"`
 	// Note is a comment, at most 200 characters.
 	Note string `json:"note"`
-	// Count is the number of messages that the person has confirmed. Zero: unknown.
+	// Count is the number of messages that the operator confirmed, or zero if unknown.
 	Count int64 `json:"count"`
-	// Rate is the number of messages that become due per second. Zero: all at once.
+	// Rate is the number of messages that become due per second. Zero means all at once.
 	Rate float64 `json:"rate"`
 
-	// Done is the number of messages so far.
+	// Done is the number of messages processed so far.
 	Done int64 `json:"done"`
 	// State is running until the operation ends.
 	State OperationState `json:"state"`
-	// Began is when it began, by the database clock.
+	// Began is the start time, by the database clock.
 	Began time.Time `json:"began"`
-	// Ended is when it ended. Nil: it is running or lost.
+	// Ended is the end time, or nil if the operation is running or lost.
 	Ended *time.Time `json:"ended"`
 }
 
-// MarshalJSON encodes only the fields of Filter that are set, with snake_case names.
+// MarshalJSON implements json.Marshaler. It encodes only the Filter fields that are set, with
+// snake_case names.
 func (o Operation) MarshalJSON() ([]byte, error) {
 	type fields Operation
 	filter := map[string]any{}
@@ -79,14 +80,14 @@ const (
 	keptIDs = 1000
 )
 
-// BeginOperation records an operation that begins, and returns it with its ID. Pass it to
-// [RunOperation]. An operation with the State finished is over at once, such as a pause. The table
-// keeps the last 1000 operations.
+// BeginOperation records the start of an operation and returns it with its ID set. Pass the result
+// to [RunOperation]. For an instant action such as a pause, set State to OperationFinished instead.
+// The last 1000 operations are kept.
 func BeginOperation(db *gorm.DB, o Operation) (Operation, error) {
 	return Plugin{}.BeginOperation(db, o)
 }
 
-// BeginOperation is like the function [BeginOperation], for the plugin's table.
+// BeginOperation is like the package-level [BeginOperation] but uses the plugin's table.
 func (p Plugin) BeginOperation(db *gorm.DB, o Operation) (Operation, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -133,17 +134,17 @@ func (o Operation) stored() (store.Operation, error) {
 	}, err
 }
 
-// RunOperation calls do, and records its progress and its end. do passes on the handle and the
-// progress, for example to [Redrive]. If somebody calls [StopOperation], in any process, the
-// context of the handle ends within about a second. RunOperation returns the operation as it has
-// ended, and the error of do.
+// RunOperation calls do and records its progress and result. do should pass its db and progress
+// arguments on, for example to [Redrive]. If any process calls [StopOperation], the context of that
+// db is cancelled within about a second. RunOperation returns the operation in its final state and
+// the error from do.
 func RunOperation(
 	db *gorm.DB, o Operation, do func(db *gorm.DB, progress func(done int64)) (int64, error),
 ) (Operation, error) {
 	return Plugin{}.RunOperation(db, o, do)
 }
 
-// RunOperation is like the function [RunOperation], for the plugin's table.
+// RunOperation is like the package-level [RunOperation] but uses the plugin's table.
 func (p Plugin) RunOperation(
 	db *gorm.DB, o Operation, do func(db *gorm.DB, progress func(done int64)) (int64, error),
 ) (Operation, error) {
@@ -157,11 +158,11 @@ func (p Plugin) RunOperation(
 	return o, err
 }
 
-// StopOperation asks an operation to stop after its current chunk, in whatever process it runs. It
-// reports whether the operation was running.
+// StopOperation asks an operation to stop after its current chunk, whichever process is running it.
+// It reports whether the operation was running.
 func StopOperation(db *gorm.DB, id int64) (bool, error) { return Plugin{}.StopOperation(db, id) }
 
-// StopOperation is like the function [StopOperation], for the plugin's table.
+// StopOperation is like the package-level [StopOperation] but uses the plugin's table.
 func (p Plugin) StopOperation(db *gorm.DB, id int64) (bool, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -171,12 +172,12 @@ func (p Plugin) StopOperation(db *gorm.DB, id int64) (bool, error) {
 	return stopped, wrap("stop operation", err)
 }
 
-// Operations returns the newest operations, newest first. limit is 1 to 1000.
+// Operations returns the most recent operations, newest first. limit must be from 1 to 1000.
 func Operations(db *gorm.DB, limit int) ([]Operation, error) {
 	return Plugin{}.Operations(db, limit)
 }
 
-// Operations is like the function [Operations], for the plugin's table.
+// Operations is like the package-level [Operations] but uses the plugin's table.
 func (p Plugin) Operations(db *gorm.DB, limit int) ([]Operation, error) {
 	if limit < 1 || limit > maxPage {
 		return nil, check.Invalid("operations: the limit is %d, must be 1 to %d", limit, maxPage)
@@ -184,10 +185,10 @@ func (p Plugin) Operations(db *gorm.DB, limit int) ([]Operation, error) {
 	return p.operations(db, 0, limit)
 }
 
-// GetOperation returns one operation. The error wraps gorm.ErrRecordNotFound if there is none.
+// GetOperation returns one operation. If it does not exist, the error wraps gorm.ErrRecordNotFound.
 func GetOperation(db *gorm.DB, id int64) (Operation, error) { return Plugin{}.GetOperation(db, id) }
 
-// GetOperation is like the function [GetOperation], for the plugin's table.
+// GetOperation is like the package-level [GetOperation] but uses the plugin's table.
 func (p Plugin) GetOperation(db *gorm.DB, id int64) (Operation, error) {
 	if id < 1 {
 		return Operation{}, wrap("operation", gorm.ErrRecordNotFound)

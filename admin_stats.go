@@ -10,21 +10,21 @@ import (
 	"gorm.io/gorm"
 )
 
-// TopicStats contains the statistics of a topic. In JSON, its fields have snake_case names, and
-// durations are numbers of seconds.
+// TopicStats holds the statistics for a topic. In JSON, field names are snake_case and durations
+// are in seconds.
 type TopicStats struct {
 	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	// Due counts pending records that are due now. This includes messages whose ExpiresAt has
-	// passed, until a processor marks them as expired, which it does not while the topic is held.
+	// Due counts pending records that are due now. It includes messages past their ExpiresAt until
+	// a processor marks them expired, which does not happen while the topic is held.
 	Due int64 `json:"due"`
 	// Scheduled counts pending records that are due later, for a first attempt or a retry.
 	Scheduled int64 `json:"scheduled"`
-	// Retrying counts those of the pending records that have been attempted before.
+	// Retrying counts pending records that have been attempted before.
 	Retrying int64 `json:"retrying"`
 	// Processing counts records with a valid lease.
 	Processing int64 `json:"processing"`
-	// LeaseExpired counts processing records whose lease has expired, because a worker died. They
+	// LeaseExpired counts processing records whose lease expired because a worker crashed. They
 	// will be claimed again.
 	LeaseExpired int64 `json:"lease_expired"`
 	// Recent counts records that were enqueued in the last hour, in any status.
@@ -40,61 +40,63 @@ type TopicStats struct {
 	Rejected int64 `json:"rejected"`
 	// Failed counts failed records that have not been redriven or purged.
 	Failed int64 `json:"failed"`
-	// Blocked counts pending messages that wait behind a dead message of their ordering key. They
-	// count neither as Due nor as Scheduled.
+	// Blocked counts pending messages waiting behind a dead message with the same ordering key.
+	// They are not included in Due or Scheduled.
 	Blocked int64 `json:"blocked"`
-	// BlockedKeys counts ordering keys that wait until a dead message is redriven or cancelled; see
-	// [TopicConfig].OnDead.
+	// BlockedKeys counts ordering keys that are blocked until a dead message is redriven or
+	// cancelled; see [TopicConfig].OnDead.
 	BlockedKeys int64 `json:"blocked_keys"`
-	// OldestDue is how long the oldest due record has been due. Alert on this value, too. Zero: no
-	// record is due. A record that waits for a retry is not due, so this stays low while a provider
-	// refuses everything.
+	// OldestDue is how long the oldest due record has been due, or zero if none is. Alert on both
+	// this value and OldestFailing: a record waiting for a retry is not due, so OldestDue stays low
+	// while a provider fails every request.
 	OldestDue time.Duration `json:"oldest_due_seconds"`
 
-	// Failing counts messages that an attempt has failed to send, and that have not ended. They
-	// wait for a retry, or are being sent again. [Failing] groups them by cause.
+	// Failing counts unfinished messages with at least one failed attempt, whether waiting for a
+	// retry or in flight. [Failing] groups them by cause.
 	Failing int64 `json:"failing"`
-	// OldestFailing is how long ago the first of the failing messages was first due. It grows until
-	// the message is sent or ends. Alert on this value. Zero: nothing fails.
+	// OldestFailing is the time since the oldest failing message first became due, or zero if none
+	// is failing. It grows until that message finishes. Alert on this value.
 	OldestFailing time.Duration `json:"oldest_failing_seconds"`
-	// FailingCategory and FailingCode are the most frequent cause among the 1,000 failing messages
-	// that wait longest. FailingCode may be empty.
+	// FailingCategory and FailingCode are the most frequent cause among the 1,000 oldest failing
+	// messages. FailingCode may be empty.
 	FailingCategory string `json:"failing_category"`
 	FailingCode     string `json:"failing_code"` // see FailingCategory
 
-	// Capped reports that counting stopped at 100,000 due records or at 100,000 that are due later.
-	// Due, Scheduled, Retrying, Processing, LeaseExpired and Failing may then be too low, but not
-	// OldestDue and OldestFailing.
+	// Capped reports that counting stopped at 100,000 due or 100,000 scheduled records. Due,
+	// Scheduled, Retrying, Processing, LeaseExpired and Failing may then be too low. OldestDue and
+	// OldestFailing remain exact.
 	Capped bool `json:"capped"`
-	// RecentCapped reports that at least 100,000 records of all topics were enqueued in the last
-	// hour. Recent and RecentSent then count only the newest of them.
+	// RecentCapped reports that at least 100,000 records were enqueued in the last hour across all
+	// topics. Recent and RecentSent then cover only the newest of them.
 	RecentCapped bool `json:"recent_capped"`
-	// DeadCapped reports that [StatsUpTo] counted only the dead records of all topics that died
-	// last. Rejected, Failed and BlockedKeys may then be too low.
+	// DeadCapped reports that [StatsUpTo] counted only the most recent dead records across all
+	// topics. Rejected, Failed and BlockedKeys may then be too low.
 	DeadCapped bool `json:"dead_capped"`
 
-	// Held reports that the topic is held: no messages are delivered, and a growing OldestDue is
-	// expected. It becomes false if no message is tried within five minutes after HeldUntil.
+	// Held reports that the topic is held, so nothing is delivered and OldestDue is expected to
+	// grow. It becomes false if no message is attempted within five minutes after HeldUntil.
 	Held bool `json:"held"`
-	// HeldUntil is when delivery is tried again. Nil: an operator paused the topic until [Resume].
+	// HeldUntil is when delivery will be tried again, or nil if an operator paused the topic until
+	// [Resume].
 	HeldUntil *time.Time `json:"held_until"`
 	// HeldReason is the reason for the hold; see [LaneState].
 	HeldReason policy.HoldReason `json:"held_reason"`
-	// HeldTenants counts the tenants that are held separately; see [Lanes]. Their due messages
-	// count as Scheduled.
+	// HeldTenants counts tenants that are held individually; see [Lanes]. Their due messages count
+	// as Scheduled.
 	HeldTenants int64 `json:"held_tenants"`
 
-	// RatePerSecond is the [TopicConfig].Rate of the topic, or of each of its tenants. Processors
-	// store it when they deliver; after a day without a message, it may be forgotten. Zero: none.
+	// RatePerSecond is the topic's [TopicConfig].Rate, which may be per tenant, or zero if it has
+	// none. Processors store it as they deliver, and it may be forgotten after a day without
+	// messages.
 	RatePerSecond float64 `json:"rate_per_second"`
 
-	// Unserved reports that messages have waited for over a minute, no lease is valid, and no
-	// processor of the topic is alive; see [Workers]. Alert on this value. It stays false if that
-	// cannot be known: if the last attempt came from a processor without a heartbeat, or if the
-	// role may not read the table of workers.
+	// Unserved reports that messages have been waiting for over a minute, no lease is valid, and no
+	// live processor serves the topic; see [Workers]. Alert on this value. It stays false when that
+	// cannot be determined: if the last attempt came from a processor without heartbeats, or if the
+	// database role cannot read the workers table.
 	Unserved bool `json:"unserved"`
-	// LastServedAt is the last heartbeat or attempt of an Unserved topic. Nil: none is known, or
-	// the topic is not Unserved.
+	// LastServedAt is the time of the last heartbeat or attempt for an Unserved topic. It is nil if
+	// none is known or the topic is not Unserved.
 	LastServedAt *time.Time `json:"last_served_at"`
 }
 
@@ -122,35 +124,34 @@ func (t *TopicStats) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// Stats returns statistics for each topic, ordered by name. If no processor serves a topic, it is
-// Unserved, and its OldestDue grows.
+// Stats returns statistics for each topic, ordered by name. A topic that no processor serves is
+// reported as Unserved, and its OldestDue grows.
 //
-// For each topic, Stats reads at most 200,000 records that have not ended. It also reads at most
-// 100,000 records that were enqueued in the last hour, for all topics together. Rejected and Failed
-// are exact, and their cost grows with the number of records that ended unsent and have not been
-// purged. Topics are counted one after another, not in one snapshot.
+// Stats reads at most 200,000 unfinished records per topic, and at most 100,000 records from the
+// last hour across all topics. Rejected and Failed are exact, so their cost grows with the number
+// of unpurged messages that finished without being sent. Topics are counted one after another, not
+// in a single snapshot.
 func Stats(db *gorm.DB) ([]TopicStats, error) {
 	return Plugin{}.Stats(db)
 }
 
-// Stats is like the function [Stats], for the plugin's table.
+// Stats is like the package-level [Stats] but uses the plugin's table.
 func (p Plugin) Stats(db *gorm.DB) ([]TopicStats, error) { return p.stats(db, 0, true) }
 
-// Backlog is like [Stats] without the counts of recent records, which take most of its time while
-// many messages are enqueued. It leaves out topics whose messages have all been sent. It suits
-// metrics.
+// Backlog is like [Stats] but omits the Recent counts, which dominate its cost under heavy traffic,
+// and topics whose messages have all been sent. Use it for metrics.
 func Backlog(db *gorm.DB) ([]TopicStats, error) { return Plugin{}.Backlog(db) }
 
-// Backlog is like the function [Backlog], for the plugin's table.
+// Backlog is like the package-level [Backlog] but uses the plugin's table.
 func (p Plugin) Backlog(db *gorm.DB) ([]TopicStats, error) { return p.stats(db, 0, false) }
 
-// StatsUpTo is like [Stats], but stops each count at a limit of 1 to 100,000 records. This includes
-// the count of dead records. A limit of 10,000 suits pages that refresh every few seconds.
+// StatsUpTo is like [Stats] but caps every count, including dead records, at limit, which must be
+// from 1 to 100,000. A limit of 10,000 suits a page that refreshes every few seconds.
 func StatsUpTo(db *gorm.DB, limit int) ([]TopicStats, error) {
 	return Plugin{}.StatsUpTo(db, limit)
 }
 
-// StatsUpTo is like the function [StatsUpTo], for the plugin's table.
+// StatsUpTo is like the package-level [StatsUpTo] but uses the plugin's table.
 func (p Plugin) StatsUpTo(db *gorm.DB, limit int) ([]TopicStats, error) {
 	if limit < 1 || limit > store.CountLimit {
 		return nil, check.Invalid(
@@ -172,31 +173,30 @@ func (p Plugin) stats(db *gorm.DB, limit int, recent bool) ([]TopicStats, error)
 	return stats, wrap("stats", err)
 }
 
-// MinuteStats counts the attempts of a topic in one minute. In JSON, its fields have snake_case
-// names.
+// MinuteStats counts a topic's attempts in one minute. JSON field names are snake_case.
 type MinuteStats struct {
 	// Topic is the name of the topic.
 	Topic string `json:"topic"`
-	// Minute is the beginning of the minute, by the database clock.
+	// Minute is the start of the minute, by the database clock.
 	Minute time.Time `json:"minute"`
 	// Sent counts messages that their provider accepted.
 	Sent int64 `json:"sent"`
-	// Failed counts attempts that failed, whether there is another one or not.
+	// Failed counts failed attempts, whether or not they will be retried.
 	Failed int64 `json:"failed"`
 }
 
-// StatsByMinute returns what the processors of the outbox have done in the last minutes, oldest
-// minute first. Minutes in which a topic had no attempts are missing. last is at most 24 hours, for
-// which the counts are kept.
+// StatsByMinute returns per-minute attempt counts for the period last, oldest first. It omits
+// minutes in which a topic had no attempts. Counts are kept for 24 hours, which is the maximum for
+// last.
 //
-// Each [Processor.Run] adds its counts every ten seconds, and at its end. A minute can therefore
-// contain attempts of the last ten seconds before it. Counts that the database does not take at
-// once are lost.
+// Each [Processor.Run] flushes its counts every ten seconds and at shutdown, so a minute can
+// include attempts from the ten seconds before it. Counts that cannot be written immediately are
+// dropped.
 func StatsByMinute(db *gorm.DB, last time.Duration) ([]MinuteStats, error) {
 	return Plugin{}.StatsByMinute(db, last)
 }
 
-// StatsByMinute is like the function [StatsByMinute], for the plugin's table.
+// StatsByMinute is like the package-level [StatsByMinute] but uses the plugin's table.
 func (p Plugin) StatsByMinute(db *gorm.DB, last time.Duration) ([]MinuteStats, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -213,38 +213,37 @@ func (p Plugin) StatsByMinute(db *gorm.DB, last time.Duration) ([]MinuteStats, e
 	return stats, wrap("stats", err)
 }
 
-// TenantShares says who enqueued the newest messages of a topic. In JSON, its fields have
-// snake_case names.
+// TenantShares breaks down a topic's newest messages by tenant. JSON field names are snake_case.
 type TenantShares struct {
-	// Messages is how many of the newest messages of the topic were counted.
+	// Messages is the number of messages counted.
 	Messages int64 `json:"messages"`
-	// Since is when the first of them was enqueued. Zero: there are none.
+	// Since is when the oldest of them was enqueued, or zero if there are none.
 	Since time.Time `json:"since"`
-	// Tenants are the ten tenants with most of them, largest share first.
+	// Tenants are the ten tenants with the most messages, largest first.
 	Tenants []TenantShare `json:"tenants"`
 }
 
-// TenantShare counts the messages of a tenant.
+// TenantShare counts one tenant's messages.
 type TenantShare struct {
-	// TenantID is the tenant. Empty if the application has none.
+	// TenantID is empty if the application has no tenants.
 	TenantID string `json:"tenant_id"`
-	// Messages is the number of its messages.
+	// Messages is the tenant's number of messages.
 	Messages int64 `json:"messages"`
-	// Waiting is how many of them have not ended.
+	// Waiting is how many of them are not finished.
 	Waiting int64 `json:"waiting"`
 }
 
 // topTenants is how many tenants TopTenants returns.
 const topTenants = 10
 
-// TopTenants finds the tenants that flood a topic. It counts the messages of the topic among the
-// 100,000 that were last enqueued for all topics. To stop or slow a tenant, see [Pause] and
+// TopTenants finds the tenants that are flooding a topic. It counts the topic's messages among the
+// last 100,000 enqueued across all topics. To stop or throttle a tenant, see [Pause] and
 // [TopicConfig].PerTenant.
 func TopTenants(db *gorm.DB, topic string) (TenantShares, error) {
 	return Plugin{}.TopTenants(db, topic)
 }
 
-// TopTenants is like the function [TopTenants], for the plugin's table.
+// TopTenants is like the package-level [TopTenants] but uses the plugin's table.
 func (p Plugin) TopTenants(db *gorm.DB, topic string) (TenantShares, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -261,42 +260,42 @@ func (p Plugin) TopTenants(db *gorm.DB, topic string) (TenantShares, error) {
 	return shares, wrap("top tenants", err)
 }
 
-// FailureGroup counts dead or failing messages that have the same topic, type, category and code.
-// In JSON, its fields have snake_case names.
+// FailureGroup counts dead or failing messages with the same topic, type, category and code. JSON
+// field names are snake_case.
 type FailureGroup struct {
 	// Topic is the topic of the messages.
 	Topic string `json:"topic"`
-	// Type is the type of the messages. Empty if they have none.
+	// Type is the message type, which may be empty.
 	Type string `json:"type"`
 	// Category is the category of the last failed attempt.
 	Category string `json:"category"`
-	// Code is the code of the last failed attempt. Empty if the error had none, which Filter.NoCode
-	// selects.
+	// Code is the code of the last failed attempt. It is empty if the error had no code; select
+	// such messages with Filter.NoCode.
 	Code string `json:"code"`
 	// Count is the number of messages.
 	Count int64 `json:"count"`
-	// First is when the first of them died. For [Failing], it is when the first of them was first
-	// due.
+	// First is the earliest time at which a message in the group died or, for [Failing], first
+	// became due.
 	First time.Time `json:"first"`
-	// Last is when the last of them died, or was first due.
+	// Last is the latest such time.
 	Last time.Time `json:"last"`
-	// SampleID is the id of one of the newest records, for [Get] and [Explain].
+	// SampleID is the ID of one of the newest records, for use with [Get] and [Explain].
 	SampleID int64 `json:"sample_id"`
-	// Capped reports that Failures stopped counting at the Limit of its filter, so that older dead
-	// messages are not counted. All groups of a call have the same value.
+	// Capped reports that counting stopped at the filter's Limit, so older dead messages are
+	// missing. It has the same value in every group of a result.
 	Capped bool `json:"capped"`
 }
 
-// Failures groups the dead messages that match a filter by their cause, largest group first. Dead
-// messages are the rejected and failed ones. Filter{All: true} selects all of them. To send the
-// messages of a group again, pass its fields to [Redrive] as a filter. Like [Redrive], Failures
-// leaves out messages that [TopicConfig].Before has dropped, unless the filter names them.
+// Failures groups the dead (rejected and failed) messages that match f by cause, largest group
+// first. Filter{All: true} selects all of them. To retry a group, pass its fields to [Redrive] as a
+// filter. Like Redrive, Failures skips messages that [TopicConfig].Before dropped, unless the
+// filter selects them explicitly.
 //
-// Failures counts at most f.Limit messages, beginning with the last that died. Zero: 100,000. It
-// reads only records that ended unsent.
+// Failures counts at most f.Limit messages (100,000 by default), starting with the most recent to
+// die. It reads only records that finished without being sent.
 func Failures(db *gorm.DB, f Filter) ([]FailureGroup, error) { return Plugin{}.Failures(db, f) }
 
-// Failures is like the function [Failures], for the plugin's table.
+// Failures is like the package-level [Failures] but uses the plugin's table.
 func (p Plugin) Failures(db *gorm.DB, f Filter) ([]FailureGroup, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -310,16 +309,16 @@ func (p Plugin) Failures(db *gorm.DB, f Filter) ([]FailureGroup, error) {
 	return failureGroups(found), wrap("failures", err)
 }
 
-// Failing groups the messages that an attempt has failed to send, and that have not ended, by the
-// cause of their last failure. The largest group comes first. While a provider is down, its
-// messages are here: they wait for their next attempt and die only when no attempts are left.
+// Failing groups unfinished messages that have a failed attempt by the cause of their last failure,
+// largest group first. This is where messages show up during a provider outage: they wait for their
+// next attempt and die only when they run out of attempts.
 //
-// The times of a group are those at which its messages were first due. Of each topic, Failing
-// counts the messages that wait longest, at most f.Limit. Zero: 100,000. Filter{All: true} selects
-// all.
+// A group's times are when its messages first became due. For each topic, Failing counts at most
+// f.Limit messages (100,000 by default), oldest first. Filter{All: true} selects all failing
+// messages.
 func Failing(db *gorm.DB, f Filter) ([]FailureGroup, error) { return Plugin{}.Failing(db, f) }
 
-// Failing is like the function [Failing], for the plugin's table.
+// Failing is like the package-level [Failing] but uses the plugin's table.
 func (p Plugin) Failing(db *gorm.DB, f Filter) ([]FailureGroup, error) {
 	in, err := p.find(db)
 	if err != nil {

@@ -17,40 +17,44 @@ const (
 	WorkerRunning   WorkerState = "running"   // its Run sends heartbeats
 	WorkerStopped   WorkerState = "stopped"   // its Run has returned
 	WorkerDead      WorkerState = "dead"      // it has missed three heartbeats
-	WorkerScheduled WorkerState = "scheduled" // it calls ProcessAll or ProcessOnce
-	WorkerUnlisted  WorkerState = "unlisted"  // it holds leases, but has written no heartbeat
+	WorkerScheduled WorkerState = "scheduled" // it is driven by ProcessAll or ProcessOnce
+	WorkerUnlisted  WorkerState = "unlisted"  // it holds leases but has sent no heartbeat
 )
 
-// Worker describes a [Processor] in any process. In JSON, its fields have snake_case names.
+// Worker describes a [Processor] in any process. JSON field names are snake_case.
 type Worker struct {
-	// Owner is its [ProcessorConfig].Owner. The processors of a process share the default one.
+	// Owner is the worker's [ProcessorConfig].Owner. By default, all processors in a process share
+	// one.
 	Owner string `json:"owner"`
-	// Topics are the topics that it delivers, sorted. For an unlisted worker, they are the topics
-	// of its leases.
+	// Topics are the topics that the worker delivers, sorted. For an unlisted worker, they are the
+	// topics in which it holds leases.
 	Topics []string `json:"topics"`
-	// Version is the version of this library in its program. Empty: unknown.
+	// Version is the version of this library that the worker runs, or empty if unknown.
 	Version string `json:"version"`
-	// State says whether it is running. A worker that cannot reach the database also looks dead.
+	// State says whether the worker is running. One that cannot reach the database also appears
+	// dead.
 	State WorkerState `json:"state"`
-	// StartedAt is its first heartbeat, by the database clock. Nil: it is unlisted.
+	// StartedAt is the time of the first heartbeat, by the database clock, or nil if the worker is
+	// unlisted.
 	StartedAt *time.Time `json:"started_at"`
-	// LastSeenAt is its last heartbeat or scheduled run. Nil: it is unlisted.
+	// LastSeenAt is the time of the last heartbeat or scheduled run, or nil if the worker is
+	// unlisted.
 	LastSeenAt *time.Time `json:"last_seen_at"`
-	// Leases counts the messages on which it holds a valid lease; see [ReleaseLeases].
+	// Leases counts the messages on which the worker holds a valid lease; see [ReleaseLeases].
 	Leases int64 `json:"leases"`
 }
 
-// Workers lists the processors of the outbox, by owner, followed by the unlisted ones.
+// Workers lists the outbox's processors by owner, with unlisted workers last.
 //
 // [Processor.Run] writes a heartbeat every ten seconds, or every PollInterval if that is longer.
-// ProcessAll and ProcessOnce record their last run. A dead worker stays in the list for a week, and
-// one that has stopped until another with the same topics starts. Processors of earlier releases,
-// and those without privileges on the table of workers, appear only while they hold leases.
+// ProcessAll and ProcessOnce record their last run. A dead worker stays in the list for a week. A
+// stopped worker stays until another with the same topics starts. Processors from earlier releases,
+// and those without privileges on the workers table, appear only while they hold leases.
 //
-// To count the leases, Workers reads all records that have not ended.
+// To count leases, Workers reads every unfinished record.
 func Workers(db *gorm.DB) ([]Worker, error) { return Plugin{}.Workers(db) }
 
-// Workers is like the function [Workers], for the plugin's table.
+// Workers is like the package-level [Workers] but uses the plugin's table.
 func (p Plugin) Workers(db *gorm.DB) ([]Worker, error) {
 	in, err := p.find(db)
 	if err != nil {
@@ -95,20 +99,19 @@ func addLeases(workers []Worker, l store.Leases) []Worker {
 	return workers
 }
 
-// ReleaseLeases ends the leases of a worker that has died, so that other workers can claim its
-// messages immediately instead of waiting for the leases to expire. It returns the number of
-// leases. owner is the [ProcessorConfig].Owner of the worker, which [Explain] and [List] show. As
-// after an expired lease, the attempts remain counted, and a message of an at-most-once topic ends
-// as failed.
+// ReleaseLeases releases a crashed worker's leases so that other workers can claim its messages
+// without waiting for the leases to expire. It returns the number released. owner is the worker's
+// [ProcessorConfig].Owner, as shown by [Explain] and [List]. As when a lease expires, the attempt
+// still counts, and a message on an at-most-once topic is marked failed.
 //
-// The worker must be dead. Messages that a live worker is sending would be sent twice. If each
-// worker has a fixed Owner and never runs twice at the same time, it can call ReleaseLeases with
-// its own Owner at startup, before its Processor delivers.
+// The worker must really be dead, or the messages that it is sending will be sent twice. If each
+// worker has a fixed Owner and never runs twice at once, it can call ReleaseLeases with its own
+// Owner at startup, before its Processor starts.
 func ReleaseLeases(db *gorm.DB, owner string) (int64, error) {
 	return Plugin{}.ReleaseLeases(db, owner)
 }
 
-// ReleaseLeases is like the function [ReleaseLeases], for the plugin's table.
+// ReleaseLeases is like the package-level [ReleaseLeases] but uses the plugin's table.
 func (p Plugin) ReleaseLeases(db *gorm.DB, owner string) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {

@@ -8,10 +8,10 @@ import (
 	"gorm.io/gorm"
 )
 
-// ConsumeOnce runs fn only once for each consumer and message, even if the message is delivered
-// again. It is the inbox that matches the outbox. It stores a marker in the same transaction as the
-// changes of fn. If the process crashes, neither is committed. If the message is delivered again,
-// ConsumeOnce finds the marker and does not call fn:
+// ConsumeOnce runs fn once per consumer and message, even if the message is redelivered. It
+// implements the inbox pattern: it stores an inbox row in the same transaction as fn's changes. If
+// the process crashes, neither is committed. If the message arrives again, ConsumeOnce finds the
+// row and skips fn:
 //
 //	err := db.Transaction(func(tx *gorm.DB) error {
 //		_, err := outbox.ConsumeOnce(tx, "credits", delivery.MessageID, func(tx *gorm.DB) error {
@@ -20,15 +20,15 @@ import (
 //		return err
 //	})
 //
-// ran reports whether fn ran successfully. If fn returns an error or panics, ConsumeOnce rolls back
-// the marker and the changes of fn to a savepoint, and returns the error or lets the panic
-// continue. The rest of the transaction stays usable, unless the savepoint is lost, as it is after
-// a deadlock on MySQL. ConsumeOnce then rolls back the whole transaction, so that later statements
-// and the commit fail. If two calls for the same message run at the same time, one waits for the
-// other.
+// ran reports whether fn ran and succeeded. If fn returns an error or panics, ConsumeOnce rolls
+// back the inbox row and fn's changes to a savepoint, then returns the error or lets the panic
+// propagate. The rest of the transaction remains usable unless the savepoint is lost, as happens
+// after a deadlock on MySQL. In that case ConsumeOnce rolls back the whole transaction, so later
+// statements and the commit fail. If two calls for the same message run concurrently, one waits for
+// the other.
 //
 // ConsumeOnce returns [ErrNoTransaction] if tx is not a transaction, and [ErrInvalid] if consumer
-// or messageID is empty or longer than 200 characters. Markers are kept until
+// or messageID is empty or longer than 200 characters. Inbox rows are kept until
 // [Retention].Consumed or [PurgeConsumed] deletes them.
 func ConsumeOnce(
 	tx *gorm.DB, consumer, messageID string, fn func(tx *gorm.DB) error,
@@ -36,7 +36,7 @@ func ConsumeOnce(
 	return Plugin{}.ConsumeOnce(tx, consumer, messageID, fn)
 }
 
-// ConsumeOnce is like the function [ConsumeOnce], for the plugin's outbox.
+// ConsumeOnce is like the package-level [ConsumeOnce] but uses the plugin's outbox.
 func (p Plugin) ConsumeOnce(
 	tx *gorm.DB, consumer, messageID string, fn func(tx *gorm.DB) error,
 ) (ran bool, err error) {
@@ -47,20 +47,20 @@ func (p Plugin) ConsumeOnce(
 	return in.consumeOnce(tx, "", consumer, messageID, fn)
 }
 
-// ConsumeOnceFor is like [ConsumeOnce] for a message of a tenant. Two tenants can use the same
-// messageID for different messages. An empty tenantID stands for any tenant: a message counts as
-// consumed for all of them after ConsumeOnce, and for ConsumeOnce after any of them.
+// ConsumeOnceFor is like [ConsumeOnce] but scopes the message ID to a tenant, so two tenants can
+// use the same messageID for different messages. An empty tenantID matches every tenant: after
+// ConsumeOnce a message counts as consumed for all tenants, and after ConsumeOnceFor for any tenant
+// it counts as consumed for ConsumeOnce.
 //
-// A message of a tenant has two markers. On a sharded server they are on the shard with the
-// tenant's rows, so that they commit together with the changes of fn, and markers without a tenant
-// do not count.
+// A tenant's message gets two inbox rows. On a sharded database both live on the tenant's shard, so
+// that they commit with fn's changes, and rows without a tenant are ignored.
 func ConsumeOnceFor(
 	tx *gorm.DB, tenantID, consumer, messageID string, fn func(tx *gorm.DB) error,
 ) (ran bool, err error) {
 	return Plugin{}.ConsumeOnceFor(tx, tenantID, consumer, messageID, fn)
 }
 
-// ConsumeOnceFor is like the function [ConsumeOnceFor], for the plugin's outbox.
+// ConsumeOnceFor is like the package-level [ConsumeOnceFor] but uses the plugin's outbox.
 func (p Plugin) ConsumeOnceFor(
 	tx *gorm.DB, tenantID, consumer, messageID string, fn func(tx *gorm.DB) error,
 ) (ran bool, err error) {
@@ -107,16 +107,16 @@ func checkConsumption(consumer, messageID string, fn func(tx *gorm.DB) error) er
 	return nil
 }
 
-// PurgeConsumed deletes the markers of [ConsumeOnce] that are older than olderThan and returns
-// their number. It works in short transactions and stops when the context of the handle ends.
+// PurgeConsumed deletes the [ConsumeOnce] inbox rows older than olderThan and returns the number
+// deleted. It uses short transactions and stops when db's context is done.
 //
-// Keep markers longer than any redelivery can take, including a redrive and a restored backup. A
-// message that arrives after its marker has been deleted is consumed again.
+// Keep the rows for longer than any redelivery can take, including a redrive or a restore from
+// backup. A message that arrives after its row is deleted is consumed again.
 func PurgeConsumed(db *gorm.DB, olderThan time.Duration) (int64, error) {
 	return Plugin{}.PurgeConsumed(db, olderThan)
 }
 
-// PurgeConsumed is like the function [PurgeConsumed], for the plugin's outbox.
+// PurgeConsumed is like the package-level [PurgeConsumed] but uses the plugin's outbox.
 func (p Plugin) PurgeConsumed(db *gorm.DB, olderThan time.Duration) (int64, error) {
 	in, err := p.find(db)
 	if err != nil {

@@ -12,32 +12,31 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// Before decides whether a message is sent now, deferred or dropped; see [TopicConfig].Before.
+// Before decides whether to send, defer or drop a message; see [TopicConfig].Before.
 type Before = func(ctx context.Context, d Delivery) Decision
 
-// Decision is what a [Before] decides about a message. The zero value sends it. If more than one
-// field is set, Err takes precedence over Drop, and Drop over Until. It has nothing to do with
-// [policy.Decision], which is about claims.
+// Decision is the result of a [Before] function. The zero value sends the message. If several
+// fields are set, Err takes precedence over Drop, and Drop over Until. It is unrelated to
+// [policy.Decision], which concerns claims.
 type Decision struct {
-	// Until defers the message until this time, at most for a year. A time in the past sends it.
-	// The attempt is not counted. Messages that are deferred to the same time are then delivered in
-	// the order of their ids. Before decides again when the message is due.
+	// Until defers the message until this time, by at most a year, without using an attempt. A time
+	// in the past sends it now. Messages deferred to the same time are delivered in ID order.
+	// Before runs again when the message becomes due.
 	Until time.Time
-	// Drop ends the message as rejected, with the category suppressed. The attempt is not counted.
-	// [Redrive] with the Category suppressed delivers the message if Before then allows it.
+	// Drop marks the message rejected with the category suppressed, without using an attempt. To
+	// deliver it later, call [Redrive] with the Category suppressed; Before then decides again.
 	Drop bool
-	// Code is the reason to store for a deferred or dropped message, such as "unsubscribed". It is
-	// cut to 64 characters, and must not be private.
+	// Code is the reason stored for a deferred or dropped message, such as "unsubscribed". It is
+	// truncated to 64 characters and must not contain private data.
 	Code string
-	// Err reports that no decision was possible, for example because a query failed. The attempt
-	// has then failed with this error, as if a transport had returned it, except that the outcome
-	// is known.
+	// Err reports that no decision could be made, for example because a query failed. The attempt
+	// fails as if the transport had returned this error, except that its outcome is known.
 	Err error
 }
 
-// Suppress returns a [Before] that drops messages to recipients who must not get them,
-// for example because they have unsubscribed or their address bounced. lookup returns the reason,
-// which is stored as the code, or an empty text if the message may be sent.
+// Suppress returns a [Before] that drops messages to suppressed recipients, such as those who
+// unsubscribed or whose address bounced. lookup returns the reason, which is stored as the code, or
+// an empty string if the message may be sent.
 func Suppress(
 	lookup func(ctx context.Context, d Delivery) (reason string, err error),
 ) Before {
@@ -47,12 +46,13 @@ func Suppress(
 	}
 }
 
-// QuietHours returns a [Before] that defers messages which are due at night, or in
-// other hours in which they would disturb, to the end of these hours. from and to are times of day,
-// such as "22:00" and "08:00". zone returns the time zone of the recipient; nil means UTC. What
-// clocks there show decides, also on days on which they change; see [policy.QuietUntil].
+// QuietHours returns a [Before] that defers messages due between from and to until the end of that
+// period. from and to are times of day, such as "22:00" and "08:00". zone returns the recipient's
+// time zone, or nil for UTC. Times are local wall-clock times, including on days when daylight
+// saving time changes; see [policy.QuietUntil].
 //
-// QuietHours returns [ErrInvalid] if zone is nil, or if from and to are not two times of day.
+// QuietHours returns [ErrInvalid] if zone is nil, or if from and to are not two different times of
+// day.
 func QuietHours(
 	zone func(Delivery) *time.Location, from, to string,
 ) (Before, error) {
@@ -81,8 +81,8 @@ func timeOfDay(text string) (time.Duration, error) {
 	return time.Duration(t.Hour())*time.Hour + time.Duration(t.Minute())*time.Minute, err
 }
 
-// Chain returns a [Before] that calls others in order. The first that does not send the message
-// decides.
+// Chain returns a [Before] that calls the given functions in order and returns the first decision
+// that defers, drops or fails the message.
 func Chain(before ...Before) Before {
 	return func(ctx context.Context, d Delivery) Decision {
 		for _, decide := range before {

@@ -1,9 +1,21 @@
 // Package outbox is a transactional outbox for applications that use GORM.
 //
-// An application writes a message, such as an e-mail or a domain event, in the same transaction as
-// the business data that causes it. After the commit, a processor delivers the message at least
-// once, through a transport. A provider that is down can neither block nor abort the business
-// operation, and a process that dies right after the commit loses no message.
+// An application writes a message, such as an email or a domain event, in the same transaction as
+// the business data that triggers it. After the commit, a processor delivers the message at least
+// once through a transport. A provider outage cannot block or abort the business operation, and a
+// crash right after the commit loses no message.
+//
+// # The names you need
+//
+// Most applications use a dozen names:
+//
+//   - [Plugin] installs the outbox and migrates its tables.
+//   - [Enqueue] and [EnqueueAll] write a [Message] in your transaction.
+//   - [NewProcessor] takes a [ProcessorConfig] and returns a [Processor], which delivers messages.
+//   - A [Transport] or [TransportFunc] sends one [Delivery], and [Decode] unmarshals its payload.
+//   - [Retention] sets how long finished messages are kept.
+//
+// They fit together like this:
 //
 //	err := db.Use(outbox.Plugin{}) // once at startup
 //
@@ -19,101 +31,119 @@
 //		Transports: map[string]outbox.Transport{"orders": transport},
 //		Retention:  outbox.Retention{Sent: 30 * 24 * time.Hour}, // older messages are deleted
 //	})
-//	err = processor.Run(ctx) // delivers until ctx ends
+//	err = processor.Run(ctx) // delivers until ctx is done
 //
-// # The life of a message
+// The sections below introduce the optional features. The last one lists the operators' API, which
+// an application does not need in order to enqueue and deliver.
 //
-// [Plugin] installs the outbox and migrates its tables. [Enqueue] writes a [Message] in the
-// caller's transaction, as a pending [Record]. A [Processor] claims due records: it takes a lease
-// on them, which expires by the database clock and has a new token for each claim. It passes each
-// record to the [Transport] of its topic as a [Delivery]. Then it writes the outcome, if the record
-// still has the token of the claim:
+// # Message lifecycle
+//
+// Enqueue stores a message as a pending [Record]. A processor claims due records by taking a lease
+// on them. The lease expires by the database clock and has a new token for each claim. The
+// processor passes each message to its topic's transport, then writes the outcome if the record
+// still has that token:
 //
 //	pending ── claim ──▶ processing ──▶ sent       accepted by the transport
 //	   ▲                     │
-//	   │                     ├────────▶ rejected   refused permanently
+//	   │                     ├────────▶ rejected   permanent failure
 //	   │                     ├────────▶ failed     no attempts left
 //	   └──── retry, release ─┘
 //
-// If a worker dies, its records stay processing until the lease expires, and are then claimed
-// again. If the worker was only slow, the token has changed by then: its writes have no effect and
-// are counted as lost.
+// Rejected and failed messages are called dead. A message that is neither pending nor processing is
+// finished.
 //
-// A model can also declare its messages, which are then enqueued whenever GORM writes the model.
-// See [Declarer].
+// If a worker crashes, its records stay in processing until the lease expires, and are then claimed
+// again. If the worker was only slow, the token has changed by the time it finishes, so its results
+// are discarded and counted as lost.
 //
 // # At-least-once delivery
 //
-// A worker may die, or lose the database, after the provider has accepted a message but before the
-// outcome is recorded. The message is then delivered again, because the alternative would lose
-// messages. The outbox keeps such duplicates rare and recognizable:
+// A worker can crash, or lose its database connection, after the provider accepts a message but
+// before the outcome is recorded. The message is then delivered again, because the alternative is
+// to risk losing it. The outbox keeps duplicates rare and detectable:
 //
 //   - [Message].IdempotencyKey makes Enqueue idempotent: a repeated request writes one message.
-//   - While its worker lives, a record is never in two transports at once. If an attempt would not
-//     end well within the lease, the record is released instead.
-//   - After an outage of the database, a worker still records what it has sent, unless another
-//     worker has claimed the record by then.
-//   - All attempts have the same [Delivery].ProviderKey, by which providers recognize duplicates,
-//     and the same MessageID, by which consumers do.
+//   - While its worker is alive, a message is never in two transports at once. If an attempt could
+//     not finish well within the lease, the message is released instead.
+//   - After a database outage, a worker still records what it sent, unless another worker has
+//     claimed the message in the meantime.
+//   - Every attempt has the same [Delivery].ProviderKey, which providers use to deduplicate, and
+//     the same MessageID, which consumers use; see [ConsumeOnce].
 //
-// If the provider cannot recognize duplicates, and a duplicate is worse than a lost message, set
-// [TopicConfig].AtMostOnce. An attempt whose outcome is unknown is then not repeated, and a person
-// has to decide.
+// If the provider cannot deduplicate and a duplicate is worse than a lost message, set
+// [TopicConfig].AtMostOnce. An attempt with an unknown outcome is then left for an operator to
+// resolve instead of being retried.
 //
 // "Sent" means that the provider accepted the message. [RecordReport] stores what the provider
-// reports later, for example to a status webhook.
+// reports later, for example through a status webhook.
 //
-// # Order
+// # Ordering
 //
-// Messages are delivered concurrently, except messages of a topic with the same
-// [Message].OrderingKey. These are delivered one after another, in the order of their ids. This is
-// the order of their commits if the application serializes the transactions that enqueue messages
-// of a key, for example by updating the row that the key stands for. [TopicConfig].OnDead sets what
-// happens to a key when one of its messages is rejected or fails.
+// Messages are delivered concurrently, except that messages with the same topic and
+// [Message].OrderingKey are delivered one at a time, in ID order. ID order matches commit order if
+// the application serializes the transactions that enqueue for a key, for example by updating the
+// row that the key refers to. [TopicConfig].OnDead sets what happens to a key when one of its
+// messages is rejected or fails.
 //
-// # Message types
+// # Typed messages and model messages
 //
-// [Define] connects the producers and the consumers of a message type through the Go type of its
-// payload. [Mux] passes each message of a topic to the handler of its type.
+// [Define] ties a message type to the Go type of its payload, for both producers and consumers.
+// [Mux] routes each message to the handler for its type. A model that implements [Declarer]
+// enqueues its messages whenever GORM writes it.
 //
-// # Decisions before an attempt
+// # Suppression and quiet hours
 //
-// [TopicConfig].Before can defer a message, for example to the end of [QuietHours], or drop it, for
-// example because its recipient is on a list for [Suppress].
+// [TopicConfig].Before runs before each attempt. It can defer a message (see [QuietHours]) or drop
+// it (see [Suppress]). [Cancel] and [Revise] cancel or correct a message that has not been sent.
 //
 // # Errors and outcomes
 //
-// Mistakes of the caller are returned as errors: [ErrNoTransaction], [ErrInvalid] and
-// [ErrNotInstalled]. They are detected before any SQL runs, so the caller's transaction stays
-// usable.
+// Caller mistakes are returned as [ErrNoTransaction], [ErrInvalid] or [ErrNotInstalled]. They are
+// detected before any SQL runs, so the caller's transaction remains usable.
 //
-// Failed deliveries are outcomes. A transport describes the failure with a [policy.Failure]. The
-// record is then retried, rejected or failed, and keeps the category and the code of the failure. A
-// processor survives errors of the database and counts them in its [Summary].
+// A failed delivery is an outcome, not an error. The transport describes it with a
+// [policy.Failure]. The message is then retried, rejected or failed, and its record keeps the
+// failure's category and code. A processor survives database errors and counts them in its
+// [Summary].
 //
-// Logs and stored errors contain no payload, recipient or provider's text, unless
+// Logs and stored errors never contain a payload, a recipient or a provider's error text, unless
 // [ProcessorConfig].ErrorText returns it. For metrics, use [ProcessorConfig].OnEvent and
 // [Processor.Totals].
 //
 // # Transports
 //
-// A transport is a function, or a type with one method. The packages in transports/ deliver to mail
-// servers, WhatsApp, webhooks and brokers. [Limit] keeps a transport within its provider's rate.
+// A transport is a function or a type with one method. The packages under transports/ deliver to
+// mail servers, WhatsApp, webhooks and message brokers. [Batch] sends several messages per call,
+// and [Limit] keeps a transport within its provider's rate limit.
 //
-// # Lanes
+// # Lanes and rate limits
 //
-// A lane is a topic, or a topic for one tenant. [Pause] holds a lane in all processes. A lane is
-// also held when its provider asks for a wait, or when a [policy.Breaker] finds that the provider
-// is failing. Its messages keep their attempts and are delivered after the hold. [TopicConfig].Rate
-// limits the rate of all processes together.
+// A [Lane] is a topic, or one tenant or one message type within a topic. A lane is held in all
+// processes while an operator has paused it, while its provider is throttling it, or while its
+// circuit breaker ([policy.Breaker]) is open. Its messages use up no attempts and are delivered
+// when the hold ends. [TopicConfig].Rate sets a rate limit that all processes share.
 //
 // # Running a processor
 //
-// [Processor.Run] delivers messages until its context ends. [Processor.ProcessAll] delivers all due
-// messages and returns, for applications with a scheduler. Any number of processes can share the
-// table, without knowing of each other. All times and leases use the database clock.
+// [Processor.Run] delivers messages until its context is done. [Processor.ProcessAll] delivers all
+// due messages and returns, for applications that have a scheduler. Any number of processes can
+// share the table without further coordination, and a [Fleet] serves several databases. All times
+// and leases use the database clock.
 //
-// The outbox supports PostgreSQL 13, MariaDB 10.6, MySQL 8.0.20, SQLite 3.38 and later versions.
-// They behave alike. SQLite allows one writer at a time, so open it with a busy timeout, WAL and
-// _txlock=immediate.
+// The outbox supports PostgreSQL 13, MariaDB 10.6, MySQL 8.0.20, SQLite 3.38 and later versions,
+// and behaves the same on all of them. SQLite allows one writer at a time, so open it with a busy
+// timeout, WAL and _txlock=immediate.
+//
+// # The operators' API
+//
+// The remaining functions inspect and repair an outbox. The outbox command and the dashboard are
+// built on them, and you can use them in your own tools:
+//
+//   - Statistics: [Stats], [StatsUpTo], [Backlog], [StatsByMinute], [TopTenants], [Failures],
+//     [Failing].
+//   - Finding messages: [List], [Search], [Get], [Count], [Explain], [Now].
+//   - Bulk changes: [Redrive], [SendAgain], [CancelAll], [Purge], [Redact], [Remaining].
+//   - Pausing and throttling: [Pause], [Resume], [Lanes], [SetRate], [Rates].
+//   - Workers: [Workers], [ReleaseLeases].
+//   - Audit log: [BeginOperation], [RunOperation], [StopOperation], [Operations], [GetOperation].
 package outbox

@@ -18,47 +18,47 @@ import (
 	"gorm.io/gorm"
 )
 
-// Enqueue writes a message in tx, the transaction of the business change that causes it. Either
+// Enqueue writes a message in tx, the transaction of the business change that triggers it. Either
 // both are committed or neither is.
 //
 // Enqueue returns [ErrNoTransaction] if tx is not a transaction, and [ErrInvalid] if the message
-// cannot be stored. Both are detected before any SQL runs, so the transaction stays usable. Clauses
-// on tx are ignored and not changed.
+// cannot be stored. Both are detected before any SQL runs, so the transaction remains usable.
+// Clauses on tx are ignored and left unchanged.
 //
-// If the tenant already has a message with the same idempotency key, no second one is written. The
-// Receipt then describes the existing message, with New set to false and its current Status. This
-// also holds if two calls race. A cancelled or expired message does not count: the new message
-// takes over its key, and gets a different provider key so that the provider does not treat it as a
-// repeat.
+// If the tenant already has a message with the same idempotency key, nothing is written, even if
+// the two calls race. The Receipt then describes the existing message and its current Status, and
+// New is false. Cancelled and expired messages do not count: the new message takes over the key,
+// and gets a different provider key so that the provider does not treat it as a duplicate.
 //
-// An idempotency key is locked until tx ends. As with any inserts, transactions that enqueue the
-// same keys in several calls and in different orders can deadlock. The database then aborts one of
-// them (SQLSTATE 40P01, on MySQL error 1213), which should be run again. Single calls of EnqueueAll
-// do not deadlock with each other.
+// An idempotency key stays locked until tx commits or rolls back. As with any inserts, transactions
+// that enqueue the same keys in separate calls and in different orders can deadlock. The database
+// then aborts one of them (SQLSTATE 40P01, or error 1213 on MySQL), and you should retry it. Single
+// EnqueueAll calls never deadlock with each other.
 func Enqueue(tx *gorm.DB, m Message) (Receipt, error) {
 	return Plugin{}.Enqueue(tx, m)
 }
 
-// EnqueueAll is like [Enqueue] for many messages, and needs only a few statements. The receipts are
-// in the order of ms. If a key occurs more than once in ms, only its first message is written. If
-// one message is invalid, none is written. An empty ms is not an error.
+// EnqueueAll is like [Enqueue] but writes many messages with a few statements. It returns one
+// receipt per message, in the order of ms. If an idempotency key appears more than once in ms, only
+// its first message is written. If any message is invalid, none is written. An empty ms is not an
+// error.
 //
-// The ids of the records follow the order of ms, and so do the due times of messages without a
-// ScheduledFor or Delay. Messages that take over the key of a cancelled or expired one come last.
+// Record IDs follow the order of ms, as do the due times of messages without a ScheduledFor or
+// Delay. Messages that take over the key of a cancelled or expired message come last.
 //
-// Keys are locked in a fixed order: by tenant, length and key. On PostgreSQL, if ms is in another
-// order, the ids are taken from the table's sequence before the insert. The role then needs USAGE
-// on the sequence.
+// Keys are locked in a fixed order: by tenant, length and key. On PostgreSQL, if ms is in a
+// different order, IDs are drawn from the table's sequence before the insert, which requires the
+// USAGE privilege on the sequence.
 func EnqueueAll(tx *gorm.DB, ms []Message) ([]Receipt, error) {
 	return Plugin{}.EnqueueAll(tx, ms)
 }
 
-// Enqueue is like the function [Enqueue], for the plugin's table.
+// Enqueue is like the package-level [Enqueue] but uses the plugin's table.
 func (p Plugin) Enqueue(tx *gorm.DB, m Message) (Receipt, error) {
 	return first(p.EnqueueAll(tx, []Message{m}))
 }
 
-// EnqueueAll is like the function [EnqueueAll], for the plugin's table.
+// EnqueueAll is like the package-level [EnqueueAll] but uses the plugin's table.
 func (p Plugin) EnqueueAll(tx *gorm.DB, ms []Message) ([]Receipt, error) {
 	in, err := p.findInTransaction(tx)
 	if err != nil {

@@ -9,17 +9,17 @@ import (
 	"gorm.io/gorm"
 )
 
-// Errors that the caller can fix. Test for them with errors.Is.
+// Errors that the caller can fix. Check for them with errors.Is.
 var (
-	// ErrNoTransaction is returned when the handle is not in an open transaction. A message must be
-	// written in the same transaction as the business data that causes it. Begin a transaction and
-	// pass its handle.
+	// ErrNoTransaction is returned when the *gorm.DB is not an open transaction. A message must be
+	// written in the same transaction as the business data that triggers it, so begin a transaction
+	// and pass its handle.
 	ErrNoTransaction = errors.New("outbox: no transaction")
-	// ErrNotInstalled is returned when the outbox is not installed on the handle's database. Call
+	// ErrNotInstalled is returned when the plugin is not installed on the *gorm.DB. Call
 	// db.Use(outbox.Plugin{…}) once at startup.
 	ErrNotInstalled = errors.New("outbox: not installed")
-	// ErrInvalid is returned when a message, an option or a filter is not valid. Nothing was
-	// written. The text lists all problems, or only the first one for a message.
+	// ErrInvalid is returned when a message, an option or a filter is invalid. Nothing was written.
+	// The error lists every problem found or, for a message, the first one.
 	ErrInvalid = check.ErrInvalid
 )
 

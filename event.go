@@ -14,78 +14,78 @@ import (
 // EventKind is the kind of an [Event].
 type EventKind string
 
-// The kinds of events. All except EventClaimed and EventDatabaseError concern one record.
+// The event kinds. All except EventClaimed and EventDatabaseError concern a single record.
 const (
-	// EventClaimed: a claim took Count due records of a topic, including those that it closed
-	// without an attempt.
+	// EventClaimed reports that a claim took Count due records from a topic, including any that it
+	// finalized without an attempt.
 	EventClaimed EventKind = "claimed"
-	// EventReclaimed: the record was claimed again, or closed, because the lease of an earlier
-	// claim had expired. The worker of that claim, Owner, died or was too slow.
+	// EventReclaimed reports that a record was claimed again, or finalized, because an earlier
+	// lease expired. The worker that held the lease, Owner, crashed or was too slow.
 	EventReclaimed EventKind = "reclaimed"
-	// EventAttempted: a transport was called, or [TopicConfig].Before failed. Attempt holds the
-	// outcome.
+	// EventAttempted reports that a transport was called or that [TopicConfig].Before failed.
+	// Attempt holds the outcome.
 	EventAttempted EventKind = "attempted"
-	// EventSuppressed: the record ended as rejected, because [TopicConfig].Before dropped it. Code
-	// is the reason.
+	// EventSuppressed reports that [TopicConfig].Before dropped the message, which is now rejected.
+	// Code is the reason.
 	EventSuppressed EventKind = "suppressed"
-	// EventExpired: the record ended because its ExpiresAt had passed.
+	// EventExpired reports that the message reached its ExpiresAt before it was sent.
 	EventExpired EventKind = "expired"
-	// EventExhausted: the record ended as failed without another attempt. Category is
-	// lease_expired, attempts_exhausted or outcome_unknown.
+	// EventExhausted reports that the message was marked failed without another attempt. Category
+	// is lease_expired, attempts_exhausted or outcome_unknown.
 	EventExhausted EventKind = "exhausted"
-	// EventLost: an outcome was not written, because another claim owned the record by then. If
-	// Attempt is set, the message may be delivered twice.
+	// EventLost reports that an outcome was discarded because another claim had taken the record.
+	// If Attempt is set, the message may be delivered twice.
 	EventLost EventKind = "lost"
-	// EventReleased: the record was returned without an attempt. Category is set if a [Limit] held
-	// it back.
+	// EventReleased reports that the record was released without an attempt. Category is set if a
+	// [Limit] throttled it.
 	EventReleased EventKind = "released"
-	// EventHeld: the record was returned without an attempt, because its topic or tenant is held or
-	// has used up its rate or [TopicConfig].PerTenant, or because [TopicConfig].Before deferred it.
-	// Category is then deferred.
+	// EventHeld reports that the record was released without an attempt because its topic or tenant
+	// is held or has reached its rate limit or [TopicConfig].PerTenant, or because
+	// [TopicConfig].Before deferred it. In the last case, Category is deferred.
 	EventHeld EventKind = "held"
-	// EventDatabaseError: a claim failed, or the outcome of a record could not be written before
-	// its lease expired. Code is the SQLSTATE or another code, never a text.
+	// EventDatabaseError reports that a claim failed, or that an outcome could not be written
+	// before its lease expired. Code is the SQLSTATE or another code, never the error message.
 	EventDatabaseError EventKind = "database_error"
 )
 
 // Event reports something that happened in a processor; see [ProcessorConfig].OnEvent. For a
-// metric, add Count to a counter with the labels Kind and Topic.
+// metric, add Count to a counter labeled with Kind and Topic.
 //
-// The events add up to [Processor.Totals]. Claimed, Suppressed, Expired, Lost, Released, Held and
-// Errors are the counts of the corresponding kinds. Sent, Retried, Failed and Rejected count the
-// attempts with that outcome, except those whose outcome was not written: a second event, of kind
-// lost or database_error, reports them. Failed also includes exhausted records.
+// Events add up to [Processor.Totals]. Claimed, Suppressed, Expired, Lost, Released, Held and
+// Errors count the events of the corresponding kind. Sent, Retried, Failed and Rejected count
+// attempts with that outcome, except attempts whose outcome was never written; a second event of
+// kind lost or database_error reports those. Failed also includes exhausted records.
 type Event struct {
 	Kind      EventKind       // what happened
 	Topic     string          // empty for a database error that affects several topics
 	Count     int             // number of claimed records; 1 for all other kinds
-	ID        int64           // id of the record; zero if the event concerns no single record
-	MessageID string          // message id of the record; empty if there is no single record
-	TenantID  string          // tenant of the record; may be empty
-	Owner     string          // reclaimed: the worker whose lease had expired
+	ID        int64           // record ID; zero unless the event concerns a single record
+	MessageID string          // empty unless the event concerns a single record
+	TenantID  string          // the record's tenant; may be empty
+	Owner     string          // for EventReclaimed, the worker whose lease expired
 	Category  policy.Category // reason; may be empty
 	Code      string          // reason; may be empty
 
-	// Attempt is the call of the transport, or nil if there was none. It contains private data: the
-	// Delivery and the original error.
+	// Attempt describes the transport call, or is nil if there was none. It contains private data:
+	// the Delivery and the original error.
 	Attempt *Attempt
 }
 
-// Attempt is one call of a [Transport].
+// Attempt is one call to a [Transport].
 type Attempt struct {
-	// Delivery is the input of the transport.
+	// Delivery is what the transport received.
 	Delivery Delivery
-	// Status is the new status of the record: sent, pending (to be retried), rejected or failed.
+	// Status is the record's new status: sent, pending (to be retried), rejected or failed.
 	Status Status
-	// Category is the reason of a failure. It is empty when sent.
+	// Category is the failure's category. It is empty if the message was sent.
 	Category policy.Category
-	// Code is the code of a failure. It may be empty.
+	// Code is the failure's code. It may be empty.
 	Code string
 	// RetryIn is how long until a pending record is due again.
 	RetryIn time.Duration
-	// ExternalID is the provider's id, as the transport returned it.
+	// ExternalID is the provider's message ID, as the transport returned it.
 	ExternalID string
-	// Err is the error of the transport. It may contain private data.
+	// Err is the error that the transport returned. It may contain private data.
 	Err error
 	// Duration is how long the transport took.
 	Duration time.Duration
@@ -117,43 +117,42 @@ func attemptOf(a worker.Attempt) Attempt {
 	}
 }
 
-// Summary counts the outcomes of one round. Claimed is the sum of Sent, Retried, Failed, Rejected,
-// Suppressed, Expired, Lost, Released, Held, and the records whose outcome could not be written to
-// the database. The JSON names of the fields are the same as in the log, such as "claimed" and
+// Summary counts the outcomes of a processing run. Claimed is the sum of Sent, Retried, Failed,
+// Rejected, Suppressed, Expired, Lost, Released and Held, plus any records whose outcome could not
+// be written to the database. JSON field names match the log keys, such as "claimed" and
 // "last_error".
 type Summary struct {
-	// Claimed counts the claimed records, including those that were closed without an attempt.
+	// Claimed counts claimed records, including those finalized without an attempt.
 	Claimed int `json:"claimed"`
-	// Sent counts the records that their transport accepted.
+	// Sent counts messages that their transport accepted.
 	Sent int `json:"sent"`
-	// Retried counts the failed records that will be retried.
+	// Retried counts messages that failed and will be retried.
 	Retried int `json:"retried"`
-	// Failed counts the records that ended with no attempts left.
+	// Failed counts messages that ran out of attempts.
 	Failed int `json:"failed"`
-	// Rejected counts the records that ended by a permanent refusal.
+	// Rejected counts messages that failed permanently.
 	Rejected int `json:"rejected"`
-	// Suppressed counts the records that [TopicConfig].Before dropped. They are rejected, too, but
-	// not counted there.
+	// Suppressed counts messages that [TopicConfig].Before dropped. Their status is rejected, but
+	// they are not included in Rejected.
 	Suppressed int `json:"suppressed"`
-	// Expired counts the records that ended unsent because their ExpiresAt had passed.
+	// Expired counts messages that reached their ExpiresAt before they were sent.
 	Expired int `json:"expired"`
-	// Lost counts the outcomes that were not written, because another claim owned the record by
-	// then.
+	// Lost counts outcomes that were discarded because another claim had taken the record.
 	Lost int `json:"lost"`
-	// Released counts the records returned without an attempt because too little was left of their
-	// lease, a [Limit] held them back or the context ended.
+	// Released counts records released without an attempt because their lease was about to expire,
+	// a [Limit] throttled them, or the context was done.
 	Released int `json:"released"`
-	// Held counts the records returned without an attempt because their topic or tenant was held
-	// after the claim, had used up its rate or [TopicConfig].PerTenant, or because
+	// Held counts records released without an attempt because their topic or tenant was held after
+	// the claim or had reached its rate limit or [TopicConfig].PerTenant, or because
 	// [TopicConfig].Before deferred them.
 	Held int `json:"held"`
-	// Errors counts the claims that failed and the outcomes that could not be written in time.
+	// Errors counts failed claims and outcomes that could not be written in time.
 	Errors int `json:"errors"`
 
 	// Warnings lists configuration problems, such as a lease that is too short for the batch.
 	Warnings []string `json:"warnings,omitempty"`
-	// LastError is the SQLSTATE or the driver code of the last database error, even if a retry
-	// succeeded. It never contains the text of the error.
+	// LastError is the SQLSTATE or driver code of the last database error, even if a retry
+	// succeeded. It never contains the error message.
 	LastError string `json:"last_error,omitempty"`
 }
 
@@ -176,7 +175,7 @@ func (s *Summary) add(o Summary) {
 	s.Warnings = o.Warnings
 }
 
-// String lists the fields that are not zero: "claimed 3, sent 2, retried 1".
+// String lists the nonzero fields: "claimed 3, sent 2, retried 1".
 func (s Summary) String() string {
 	var parts []string
 	for _, a := range s.attrs() {
@@ -188,7 +187,7 @@ func (s Summary) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// LogValue returns the fields that are not zero as a group for slog.
+// LogValue returns the nonzero fields as a slog group.
 func (s Summary) LogValue() slog.Value { return slog.GroupValue(s.attrs()...) }
 
 func (s Summary) attrs() (attrs []slog.Attr) {
@@ -211,32 +210,33 @@ func (s Summary) attrs() (attrs []slog.Attr) {
 	return attrs
 }
 
-// Instrument observes an outbox; see [Plugin].Instrument. It provides what traces need in addition
-// to [ProcessorConfig].OnEvent: the calls of Enqueue, and a context for each attempt.
+// Instrument observes an outbox; see [Plugin].Instrument. It supplies what tracing needs beyond
+// [ProcessorConfig].OnEvent: a hook around Enqueue and a context for each attempt.
 //
-// The methods are called for every message, from many goroutines at once, and must return quickly.
-// They must neither change nor keep their arguments. table is the table of the plugin.
+// Its methods are called concurrently for every message and must return quickly. They must not
+// modify or retain their arguments. table is the plugin's table.
 //
-// This interface gets no more methods. If an outbox has more to observe, there will be a separate
-// interface for it, which an Instrument can implement too.
+// No methods will be added to this interface. Future hooks will be separate interfaces that an
+// Instrument can also implement.
 type Instrument interface {
 	// Enqueue is called before messages are written. The returned headers are added to each
-	// message. A message gets none of them if it already has one of them, set by itself or by
-	// [Plugin].Headers, or if its headers would become too large. done is called once, with the
-	// results of the call. The transaction is still open at that point and may be rolled back.
+	// message. A message gets none of them if it already has any one of them, from its own Headers
+	// or from [Plugin].Headers, or if its headers would exceed the size limit. done is called once
+	// with the results. At that point the transaction is still open and may yet roll back.
 	Enqueue(
 		ctx context.Context, table string, ms []Message,
 	) (headers map[string]string, done func([]Receipt, error))
 	// Attempt is called before a [Transport]. It returns a context derived from ctx, which is
-	// passed to the transport, to OnEvent and to the handler of the Logger. done is called once
-	// after them, whatever the transport did. The Status is empty if the provider was not called
-	// because a [Limit] held the message back or [TopicConfig].Before deferred or dropped it.
-	// Category and Code are then the reason.
+	// passed to the transport, to OnEvent and to the Logger's handler. done is called once after
+	// all of these, whatever the transport did. Status is empty if the provider was not called
+	// because a [Limit] throttled the message or [TopicConfig].Before deferred or dropped it;
+	// Category and Code then give the reason.
 	Attempt(
 		ctx context.Context, table string, d Delivery,
 	) (attempt context.Context, done func(Attempt))
-	// Processor is called once for each new [Processor], with its configuration including defaults.
-	// totals is [Processor.Totals]. It may be kept, and does not keep the Processor in memory.
+	// Processor is called once for each new [Processor], with defaults applied to cfg. totals is
+	// [Processor.Totals]. It may be retained, and does not keep the Processor from being garbage
+	// collected.
 	Processor(table string, cfg ProcessorConfig, totals func() Summary)
 }
 

@@ -10,17 +10,17 @@ import (
 	"github.com/gorm-outbox/outbox/internal/store"
 )
 
-// Filter selects the records that match all fields that are set. To select all records, set All.
+// Filter selects the records that match every field that is set. To select all records, set All.
 //
-// Filters are checked before any SQL runs. An empty Filter, and any other that would select
-// everything or nothing by mistake, causes an [ErrInvalid].
+// Filters are validated before any SQL runs. An empty Filter, or any other that would accidentally
+// select everything or nothing, causes an [ErrInvalid].
 type Filter struct {
-	IDs            []int64   // ids of the records
-	IDFrom         int64     // this id or a higher one, to limit how many records List reads
+	IDs            []int64   // record IDs
+	IDFrom         int64     // lowest record ID, to limit how far List scans
 	Topic          string    // exact topic
 	Type           string    // exact type
 	TenantID       string    // exact tenant
-	MessageID      string    // id of the message
+	MessageID      string    // exact message ID
 	IdempotencyKey string    // exact key; together with TenantID it identifies one record
 	OrderingKey    string    // exact key
 	Recipient      string    // exact recipient; see Search for large tables
@@ -31,13 +31,13 @@ type Filter struct {
 	NoCode         bool      // the last failed attempt had no code; see FailureGroup
 	EnqueuedFrom   time.Time // enqueued at this time or later
 	EnqueuedTo     time.Time // enqueued before this time
-	EndedFrom      time.Time // ended at this time or later, sent or not
-	EndedTo        time.Time // ended before this time
-	All            bool      // all records; requires that no field above is set
+	EndedFrom      time.Time // finished, sent or not, at this time or later
+	EndedTo        time.Time // finished before this time
+	All            bool      // all records; no field above may be set
 
-	Report ReportStatus // what the provider has reported, such as ReportBounced; not with All
+	Report ReportStatus // reported delivery status, such as ReportBounced; not with All
 
-	Limit int // maximum number of records; zero: no limit
+	Limit int // maximum number of records; zero means no limit
 }
 
 // onlyStatuses refuses statuses that the calling function never changes.

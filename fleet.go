@@ -13,35 +13,35 @@ import (
 	"gorm.io/gorm"
 )
 
-// DefaultRefresh is the default of [Fleet].Refresh.
+// DefaultRefresh is the default for [Fleet].Refresh.
 const DefaultRefresh = 30 * time.Second
 
-// Fleet runs a processor for each of several databases: the shards of a Vitess keyspace, or one
-// database for each group of tenants. An outage of one database does not delay the messages of the
+// Fleet runs one processor for each of several databases, such as the shards of a Vitess keyspace
+// or one database per group of tenants. An outage in one database does not delay messages in the
 // others.
 //
-// All processors call the same transports. A [Limit] therefore applies to them together, while the
-// Rate of a topic, its Breaker, and a [Pause] apply to one database.
+// All processors share the same transports, so a [Limit] applies to the whole fleet. A topic's Rate
+// and Breaker, and a [Pause], apply per database.
 //
-// The processors have their own handles, so Enqueue does not wake them, even in the same process.
-// They find new messages at their next poll. A Listener belongs to one database, and is of no use
-// for the others.
+// The processors open their own handles, so Enqueue does not wake them, even in the same process.
+// They find new messages at their next poll. A Listener is tied to one database and does not help
+// with the others.
 type Fleet struct {
-	// List returns the names of the databases, such as [VitessShards]. Run calls it at its start
-	// and then at every Refresh. It starts a processor for each new name, and ends those whose name
-	// is missing. If List fails, everything stays as it is. Of an error that List or Open returns,
-	// only a code is logged, because its text may quote a DSN. Required.
+	// List returns the database names; see [VitessShards]. Run calls it at startup and then every
+	// Refresh, starting a processor for each new name and stopping those whose name is gone. If
+	// List fails, nothing changes. Errors from List and Open are logged only as a code, because the
+	// message may contain a DSN. Required.
 	List func(ctx context.Context) ([]string, error)
-	// Open opens a database and installs the outbox in it with db.Use. Nothing else may use the
-	// handle, because Run closes its pool when the processor has ended. While Open waits for one
-	// database, the others are served. Run does not wait for an Open that outlasts its context,
-	// and closes the handle that it returns later. Give each handle its own gorm.Config. Required.
+	// Open opens a database and installs the outbox with db.Use. Do not share the handle: Run
+	// closes its connection pool when the processor stops. A slow Open does not hold up the other
+	// databases. If Open outlives its context, Run does not wait for it, and closes the handle that
+	// it eventually returns. Give each handle its own gorm.Config. Required.
 	Open func(ctx context.Context, name string) (*gorm.DB, error)
-	// Processor is the configuration of each processor. Its numbers, such as Concurrency, are for
-	// one database. Log lines have the name of the database as "database".
+	// Processor configures each processor. Its limits, such as Concurrency, are per database. Log
+	// lines carry the database name in the "database" attribute.
 	Processor ProcessorConfig
-	// Refresh is the time between two calls of List, and after which a database that could not be
-	// opened is tried again. Zero: 30 s.
+	// Refresh is the interval between calls to List, and between attempts to open a database that
+	// failed to open. Defaults to 30 seconds.
 	Refresh time.Duration
 
 	mu      sync.Mutex
@@ -55,9 +55,9 @@ type member struct {
 	end       context.CancelFunc
 }
 
-// Run delivers the messages of all databases until ctx ends. It then ends the processors as
-// [Processor.Run] does, and returns nil. It returns [ErrInvalid] at once if the Fleet is not valid.
-// A Fleet runs once at a time.
+// Run delivers messages from all databases until ctx is done, then shuts the processors down as
+// [Processor.Run] does and returns nil. It returns [ErrInvalid] immediately if the Fleet is
+// invalid. Run must not be called concurrently.
 func (f *Fleet) Run(ctx context.Context) error {
 	cfg := f.Processor.withDefaults()
 	if f.List == nil || f.Open == nil || f.Refresh < 0 {
@@ -77,7 +77,7 @@ func (f *Fleet) Run(ctx context.Context) error {
 	return nil
 }
 
-// Totals returns the [Processor.Totals] of each database that has a processor now.
+// Totals returns the [Processor.Totals] of each database that currently has a processor.
 func (f *Fleet) Totals() map[string]Summary {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -192,9 +192,9 @@ func (f *Fleet) open(ctx context.Context, name string) (*gorm.DB, error) {
 	}
 }
 
-// VitessShards returns a function for [Fleet].List that lists the shards of a Vitess keyspace, and
-// so notices when it is sharded anew. Their names, such as "shop:-80", are those of databases in a
-// DSN. gate is a handle on any keyspace.
+// VitessShards returns a [Fleet].List function that lists the shards of a Vitess keyspace, so that
+// the fleet follows resharding. Each name, such as "shop:-80", is a database name for use in a DSN.
+// gate is a VTGate connection to any keyspace.
 func VitessShards(gate *gorm.DB, keyspace string) func(context.Context) ([]string, error) {
 	return func(ctx context.Context) ([]string, error) {
 		shards, err := store.VitessShards(ctx, gate, keyspace)

@@ -11,34 +11,34 @@ import (
 	"gorm.io/gorm"
 )
 
-// MessageType connects the producers and the consumers of one type of message: both use T, the Go
-// type of its payload. [Define] returns one.
+// MessageType ties a message type to T, the Go type of its payload, so that producers and consumers
+// agree on it. Create one with [Define].
 type MessageType[T any] struct {
-	Topic string // topic of the messages
-	Type  string // their type, which should change with the meaning of T
+	Topic string // message topic
+	Type  string // message type; change it when the meaning of T changes
 }
 
-// Define returns the message type with this topic and type. Both have the limits of [Message]. It
-// is usually stored in a package variable that producers and consumers share. T is a type that
-// encoding/json can decode. If it is a pointer, handlers can get a nil one:
+// Define returns the MessageType for a topic and type, which have the same limits as in [Message].
+// T must be decodable by encoding/json; if T is a pointer, handlers may receive nil. The result
+// usually goes in a package variable that producers and consumers share:
 //
 //	var OrderPlaced = outbox.Define[OrderPlacedV1]("orders", "order_placed.v1")
 func Define[T any](topic, messageType string) MessageType[T] {
 	return MessageType[T]{Topic: topic, Type: messageType}
 }
 
-// Enqueue writes a message with the payload v in tx, as the function [Enqueue] does. If T has a
-// method Validate() error, v must pass it. rest is at most one Message with the other fields, such
-// as the Recipient or the OrderingKey:
+// Enqueue writes a message with payload v in tx, like the package-level [Enqueue]. If T has a
+// Validate() error method, v must pass it. rest is at most one Message that supplies the other
+// fields, such as Recipient or OrderingKey:
 //
 //	OrderPlaced.Enqueue(tx, placed, outbox.Message{OrderingKey: "order:42"})
 func (t MessageType[T]) Enqueue(tx *gorm.DB, v T, rest ...Message) (Receipt, error) {
 	return Enqueue(tx, t.Message(v, rest...))
 }
 
-// Message returns the message that the method Enqueue writes, for [EnqueueAll] and for the methods
-// of a [Plugin]. If rest is invalid, because it has more than one Message or sets the Topic, Type
-// or Payload, the functions that write the message return [ErrInvalid].
+// Message returns the message that [MessageType.Enqueue] would write, for use with [EnqueueAll] or
+// the methods of a [Plugin]. If rest has more than one Message or sets Topic, Type or Payload,
+// enqueueing the result returns [ErrInvalid].
 func (t MessageType[T]) Message(v T, rest ...Message) Message {
 	var m Message
 	if len(rest) > 0 {
@@ -58,8 +58,8 @@ func (t MessageType[T]) Message(v T, rest ...Message) Message {
 	return m
 }
 
-// Handle returns a handler that decodes the payload and calls fn, as the function [Handle] does.
-// Pass it to [Mux], or use it as the transport of a topic that has only this type.
+// Handle returns a handler that decodes the payload and calls fn, like the package-level [Handle].
+// Pass it to [Mux], or use it directly as the transport of a topic that has only this type.
 func (t MessageType[T]) Handle(fn func(ctx context.Context, v T, d Delivery) error) Handler {
 	h := Handler{route: route{t.Topic, t.Type}}
 	if fn != nil {
@@ -75,13 +75,13 @@ func (misusedRest) Validate() error {
 	return errors.New("pass the MessageType at most one Message, without Topic, Type and Payload")
 }
 
-// Consume is like Handle, for handlers that change the database: it calls fn in a transaction of
-// db, and only once for each message, as [ConsumeOnceFor] does for the consumer and the tenant of
-// the message. What fn changes with tx is committed together with the marker of the message:
+// Consume is like Handle, for handlers that write to the database. It calls fn in a transaction on
+// db, once per message, using [ConsumeOnceFor] with the consumer name and the message's tenant.
+// Changes that fn makes through tx commit together with the inbox row:
 //
 //	outbox.Mux(OrderPlaced.Consume(db, "warehouse", reserve))
 //
-// A message whose id is missing, or whose id or tenant cannot be stored, is rejected with the
+// A message whose ID is missing, or whose ID or tenant cannot be stored, is rejected with the
 // category payload and the code bad_id.
 func (t MessageType[T]) Consume(
 	db *gorm.DB, consumer string, fn func(tx *gorm.DB, v T, d Delivery) error,
@@ -113,8 +113,8 @@ func checkIdentity(d Delivery) error {
 	return nil
 }
 
-// Handler delivers the messages of one type; see [MessageType.Handle]. It is a [Transport] that
-// ends messages of other types as [Mux] does.
+// Handler delivers messages of one type; see [MessageType.Handle]. It is also a [Transport], which
+// treats messages of other types as [Mux] treats unknown ones.
 type Handler struct {
 	route     route
 	fallback  bool      // it is for the types without a handler, and has no route
@@ -132,20 +132,20 @@ func Fallback(t Transport) Handler {
 	return Handler{fallback: true, transport: t}
 }
 
-// Mux returns a transport that passes each message to the handler of its topic and type. It can
-// serve several topics.
+// Mux returns a transport that routes each message to the handler for its topic and type. One Mux
+// can serve several topics.
 //
-// A message of an unknown type is passed to the [Fallback]. Without one, it ends as rejected, with
-// the category payload and the code unknown_type. Once a worker with its handler runs, [Redrive]
-// sends it. If workers may meet types that only newer workers know, pass a Fallback that returns a
-// transient error.
+// A message of an unknown type goes to the [Fallback]. Without a Fallback, it is rejected with the
+// category payload and the code unknown_type; call [Redrive] once a worker with the right handler
+// is running. If workers may see types that only newer workers handle, pass a Fallback that returns
+// a transient error.
 //
-// A message from a broker that lacks the outbox's headers is not rejected, because the fault is in
-// the set-up of the producer or the subscription. Its failure is transient and has the code
-// missing_headers.
+// A broker message that lacks the outbox headers is not rejected, because the producer or the
+// subscription is misconfigured and the message is not at fault. It fails with a transient error
+// and the code missing_headers.
 //
-// Mux returns [ErrInvalid] if a type has two handlers or a handler is nil. [NewProcessor] refuses a
-// Mux for a topic without a handler.
+// Mux returns [ErrInvalid] if a handler is nil or a type has two handlers. [NewProcessor] rejects a
+// Mux that has no handler for its topic.
 func Mux(handlers ...Handler) (Transport, error) {
 	var found check.Problems
 	m := &mux{byRoute: map[route]Transport{}}
@@ -170,7 +170,7 @@ func Mux(handlers ...Handler) (Transport, error) {
 	return m, nil
 }
 
-// String names the handler in errors.
+// String describes the handler for error messages.
 func (h Handler) String() string {
 	if h.fallback {
 		return "the Fallback"
@@ -178,7 +178,7 @@ func (h Handler) String() string {
 	return fmt.Sprintf("the handler of type %q of topic %q", h.route.messageType, h.route.topic)
 }
 
-// Send calls the function of the handler.
+// Send calls the handler's function.
 func (h Handler) Send(ctx context.Context, d Delivery) (string, error) {
 	if !h.fallback && h.route != (route{d.Topic, d.Type}) {
 		return "", unhandled(d, h.serves(d.Topic))

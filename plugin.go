@@ -16,7 +16,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// Defaults of [Plugin].
+// Defaults for [Plugin].
 const (
 	DefaultTable       = "outbox"
 	DefaultMaxAttempts = 16
@@ -27,56 +27,56 @@ const (
 //
 //	db.Use(outbox.Plugin{})
 //
-// The zero value is ready to use. Installing creates or updates the tables of the outbox, but
-// starts nothing.
+// The zero value is ready to use. Installing creates or updates the outbox tables but does not
+// start delivery.
 //
-// A second db.Use for the same table returns gorm.ErrRegistered, whose text is only "registered".
-// Install the outbox once, where the application opens its database.
+// A second db.Use for the same table returns gorm.ErrRegistered, whose message is just
+// "registered". Install the outbox once, where the application opens its database.
 //
-// A database can have several outboxes, each with its own table. Install a Plugin for each table.
-// The functions of this package use the outbox on the default table or, if there is only one
-// outbox, that one. For any other outbox, call the methods of a Plugin with its Table. These
-// methods ignore the other fields and use the options with which the outbox was installed.
+// A database can have several outboxes; install one Plugin per table. The package-level functions
+// use the outbox on the default table or, if there is only one outbox, that one. To use another
+// outbox, call the methods of a Plugin with its Table set. The methods ignore the other fields and
+// use the options that the outbox was installed with.
 type Plugin struct {
-	// Table is the table of the messages, optionally with an existing schema ("app.outbox").
-	// Letters, digits and underscores, at most 50 characters. Empty: "outbox". The NamingStrategy
-	// of the application does not change the name.
+	// Table is the name of the outbox table, optionally qualified with an existing schema
+	// ("app.outbox"). It may contain letters, digits and underscores, up to 50 characters. Defaults
+	// to "outbox". GORM's NamingStrategy does not apply to it.
 	Table string
-	// Tenant is the column that identifies the tenant of a message. Zero: tenant_id, text.
+	// Tenant configures the tenant column. Defaults to a text column named tenant_id.
 	Tenant TenantColumn
-	// MaxAttempts is the maximum number of attempts for messages that do not set their own. 1 to
-	// 1000; zero: 16. Together with the Backoff of the processor, it determines how long a provider
-	// can be down before messages fail: 30 hours with the defaults, and about five more for each
-	// further attempt.
+	// MaxAttempts is the attempt limit for messages that do not set one, from 1 to 1000. Defaults
+	// to 16. Together with the processor's Backoff, it determines how long a provider can be down
+	// before messages fail: 30 hours with the defaults, plus about five hours per additional
+	// attempt.
 	MaxAttempts int
-	// MaxPayload is the maximum size of a payload as JSON, in bytes. Zero: 256 KiB. Store larger
-	// data elsewhere and put its key in the message.
+	// MaxPayload is the maximum size of a JSON-encoded payload, in bytes. Defaults to 256 KiB.
+	// Store larger data elsewhere and put a reference to it in the message.
 	MaxPayload int
-	// Topics lists the allowed topics. Enqueue refuses all others, because a message with a
-	// mistyped topic would wait for a transport that does not exist. Empty: all topics are allowed.
+	// Topics lists the topics that Enqueue accepts. It catches typos, which would otherwise leave a
+	// message waiting for a transport that does not exist. If empty, all topics are accepted.
 	Topics []string
-	// SkipMigrate disables the migration in db.Use. The application then runs [MigrationSQL] or
-	// [Migrate] itself.
+	// SkipMigrate disables the migration in db.Use. The application must then apply [MigrationSQL]
+	// or call [Migrate].
 	SkipMigrate bool
-	// WakeUp makes Enqueue wake the processors of other processes, so that they deliver a message
-	// milliseconds after its commit instead of at the next poll. It needs PostgreSQL, and a
-	// [Listener] in those processes. Enqueue sends them a NOTIFY outside the caller's transaction.
-	// Without it, Enqueue wakes only the processors that were made from the same gorm.Open, and so
-	// none of a [Fleet].
+	// WakeUp makes Enqueue wake processors in other processes, so that they deliver a message
+	// within milliseconds of its commit instead of at the next poll. It requires PostgreSQL and a
+	// [Listener] in those processes. Enqueue sends the NOTIFY outside the caller's transaction.
+	// Without WakeUp, Enqueue wakes only processors created from the same gorm.Open, which excludes
+	// those of a [Fleet].
 	WakeUp bool
-	// DeleteSent deletes the record of a message once it has been sent, for applications that need
-	// no history. An idempotency key then prevents duplicates only until the message has been sent.
+	// DeleteSent deletes each record as soon as its message is sent, for applications that need no
+	// history. An idempotency key then prevents duplicates only until the message is sent.
 	DeleteSent bool
-	// Fair gives every tenant a share of each claim, so that the backlog of one tenant does not
-	// delay the messages of others. Messages with an OrderingKey are shared between keys instead.
-	// All processes must use the same value.
+	// Fair gives every tenant a share of each claim, so that one tenant's backlog does not delay
+	// the others. For messages with an OrderingKey, claims are shared between keys instead. All
+	// processes must use the same value.
 	//
-	// Fair needs an index by tenant, which the migration creates. If a PostgreSQL table has more
-	// than 10,000 records, the migration fails until you have created the index yourself. Its error
-	// contains the statement, which does not block other users of the table.
+	// Fair needs an index on the tenant column, which the migration creates. If a PostgreSQL table
+	// has more than 10,000 records, the migration fails until you create the index yourself. The
+	// error contains a statement that builds it without blocking the table.
 	Fair bool
 	// Headers, if set, returns headers to add to every enqueued message, such as a trace context or
-	// a request id. It receives the context of the handle. Headers that the message sets take
+	// a request ID. It receives the transaction's context. The message's own headers take
 	// precedence.
 	Headers func(ctx context.Context) map[string]string
 	// Instrument, if set, observes the outbox for traces and metrics. Package oteloutbox implements
@@ -84,16 +84,16 @@ type Plugin struct {
 	Instrument Instrument
 }
 
-// TenantColumn is the name and the type of the tenant column.
+// TenantColumn is the name and type of the tenant column.
 type TenantColumn struct {
-	// Name is the name of the column. Empty: "tenant_id".
+	// Name is the column name. Defaults to "tenant_id".
 	Name string
-	// Type is "text", "uuid" or "bigint". Empty: "text". Unless it is text, every message needs a
+	// Type is "text" (the default), "uuid" or "bigint". With uuid or bigint, every message needs a
 	// TenantID.
 	Type string
 }
 
-// Name returns the name under which GORM registers the plugin. Each table has its own.
+// Name returns the name under which GORM registers the plugin. It is unique per table.
 func (p Plugin) Name() string {
 	if p.Table == "" || p.Table == DefaultTable {
 		return "outbox"

@@ -12,36 +12,37 @@ import (
 	"gorm.io/gorm"
 )
 
-// Retention sets how long the outbox keeps records after their end. [Processor.Run], [RunRetention]
-// and [ApplyRetention] delete older ones a little at a time, in short transactions that leave
-// most of the database's time to deliveries. All processes together cost as much as one, and
-// any of them continues when another one ends.
+// Retention sets how long finished messages are kept. [Processor.Run], [RunRetention] and
+// [ApplyRetention] delete older records gradually, in short transactions that leave most of the
+// database's capacity for deliveries. The cost is the same however many processes run, and any
+// process takes over when another exits.
 //
-// A record stays if it blocks its ordering key, or if the database refuses to delete it, as for a
-// foreign key. Idempotency keys are deleted with their records, so
-// keep these for longer than a request may be repeated.
+// A record is kept if it blocks its ordering key, or if the database refuses to delete it, for
+// example because of a foreign key. Deleting a record frees its idempotency key, so keep records
+// for longer than a request might be retried.
 type Retention struct {
-	// Sent is the age of messages that were sent, cancelled, expired or dropped by
-	// [TopicConfig].Before. Zero: they stay.
+	// Sent is how long to keep messages that were sent, cancelled, expired or dropped by
+	// [TopicConfig].Before. Zero keeps them forever.
 	Sent time.Duration
-	// Dead is the age of rejected and failed messages. Zero: they stay until a person decides.
+	// Dead is how long to keep rejected and failed messages. Zero keeps them until an operator
+	// redrives or purges them.
 	Dead time.Duration
-	// Consumed is the age of the markers of [ConsumeOnce]. It must be longer than any redelivery
-	// can take, including a redrive and a restored backup. Zero: they stay.
+	// Consumed is how long to keep [ConsumeOnce] inbox rows. It must be longer than any redelivery
+	// can take, including a redrive or a restore from backup. Zero keeps them forever.
 	Consumed time.Duration
-	// Sink, if set, receives the records with all their columns before they are deleted, at most
-	// 100 at a time. The transaction tx deletes them: what the Sink writes with it is committed
-	// with the deletion, or not at all. If the Sink returns an error or panics, the records stay,
-	// and it receives them again a minute later. It must not keep tx open for long.
+	// Sink, if set, receives complete records before they are deleted, at most 100 at a time. tx is
+	// the deleting transaction, so anything that Sink writes through it commits atomically with the
+	// deletion. If Sink returns an error or panics, the records are kept and passed to it again a
+	// minute later. It must not hold tx open for long.
 	//
-	// If the Sink writes elsewhere, such as to a file, it must make that durable before it returns,
-	// and receives the records again if the process or the database fails before the commit. No
-	// record is missing then, and some can be there twice: readers keep one of each MessageID.
-	// The ID is unique only within one database.
+	// If Sink writes somewhere else, such as a file, it must make the write durable before
+	// returning. It receives the same records again if the process or the database fails before the
+	// commit. The archive then has no gaps but may have duplicates, so readers should deduplicate
+	// by MessageID. ID is unique only within one database.
 	Sink func(tx *gorm.DB, records []Record) error
-	// Topics limits RunRetention and ApplyRetention to the records of these topics. Nil: all
-	// topics. A processor refuses it, because it deletes in the topics that it delivers. Markers
-	// have no topic.
+	// Topics restricts RunRetention and ApplyRetention to these topics; nil means all topics. It
+	// must be nil in a ProcessorConfig, because a processor cleans up the topics that it delivers.
+	// It does not apply to inbox rows, which have no topic.
 	Topics []string
 }
 
@@ -69,16 +70,16 @@ func (r Retention) check(found *check.Problems) {
 	}
 }
 
-// RunRetention does what [Processor.Run] does for [ProcessorConfig].Retention, until ctx ends. It
-// is for applications without a processor, such as consumers that use [ConsumeOnce]. It continues
-// after any outage of the database, and returns an error only if it cannot start: [ErrInvalid] if r
-// has no age or a negative one, or if db is a transaction. Failures are logged to
-// log. Nil: slog.Default(), from warnings up.
+// RunRetention deletes old records until ctx is done, as [Processor.Run] does for
+// [ProcessorConfig].Retention. It is for applications without a processor, such as consumers that
+// use [ConsumeOnce]. It recovers from any database outage and returns an error only if it cannot
+// start: [ErrInvalid] if r sets no duration or a negative one, or if db is a transaction. Failures
+// are logged to log or, if log is nil, to slog.Default() at warning level and above.
 func RunRetention(ctx context.Context, db *gorm.DB, r Retention, log *slog.Logger) error {
 	return Plugin{}.RunRetention(ctx, db, r, log)
 }
 
-// RunRetention is like the function [RunRetention], for the plugin's table.
+// RunRetention is like the package-level [RunRetention] but uses the plugin's table.
 func (p Plugin) RunRetention(
 	ctx context.Context, db *gorm.DB, r Retention, log *slog.Logger,
 ) error {
@@ -89,17 +90,19 @@ func (p Plugin) RunRetention(
 	return err
 }
 
-// ApplyRetention deletes the records and markers that are too old now, and returns. It is for
-// schedulers, after [Processor.ProcessAll]. Limit its time with ctx: when ctx ends, it returns
-// false and no error, and the next call continues with the oldest record that is left to delete.
+// ApplyRetention deletes the messages and inbox rows that are past their retention, then returns.
+// It is for schedulers, to call after [Processor.ProcessAll]. Use ctx to limit its running time:
+// when ctx is done, it returns false and a nil error, and the next call resumes with the oldest
+// record left to delete.
 //
-// It returns [ErrInvalid] as [RunRetention] does, and the first error of the database or the Sink.
-// Records that the database refuses to delete are passed over and logged to slog.Default().
+// It returns [ErrInvalid] in the same cases as [RunRetention], and otherwise the first error from
+// the database or the Sink. Records that the database refuses to delete are skipped and logged to
+// slog.Default().
 func ApplyRetention(ctx context.Context, db *gorm.DB, r Retention) (complete bool, err error) {
 	return Plugin{}.ApplyRetention(ctx, db, r)
 }
 
-// ApplyRetention is like the function [ApplyRetention], for the plugin's table.
+// ApplyRetention is like the package-level [ApplyRetention] but uses the plugin's table.
 func (p Plugin) ApplyRetention(
 	ctx context.Context, db *gorm.DB, r Retention,
 ) (complete bool, err error) {

@@ -15,26 +15,26 @@ import (
 	"github.com/gorm-outbox/outbox/internal/worker"
 )
 
-// Settings are options that an operator can change without a new release. A field that is zero does
-// not override the value in the code.
+// Settings are the options that an operator can change without a new release. A zero field leaves
+// the value set in code unchanged.
 type Settings struct {
 	// BatchSize is OUTBOX_BATCH_SIZE, 1 to 500.
 	BatchSize int
-	// Lease is OUTBOX_LEASE_SECONDS, 10 to 3600. It must exceed the slowest delivery.
+	// Lease is OUTBOX_LEASE_SECONDS, 10 to 3600. It must be longer than the slowest delivery.
 	Lease time.Duration
-	// MaxAttempts is OUTBOX_MAX_ATTEMPTS, 1 to 50. It applies to messages that are enqueued later.
+	// MaxAttempts is OUTBOX_MAX_ATTEMPTS, 1 to 50. It applies only to messages enqueued afterward.
 	MaxAttempts int
-	// Backoff is OUTBOX_BACKOFF_SECONDS, 1 to 3600. It is the wait after the first failure.
+	// Backoff is OUTBOX_BACKOFF_SECONDS, 1 to 3600. It is the delay after the first failure.
 	Backoff time.Duration
 	// BackoffMax is OUTBOX_BACKOFF_MAX_SECONDS, 1 to 86,400. It must be at least Backoff.
 	BackoffMax time.Duration
-	// Retention is OUTBOX_RETENTION_DAYS, 1 to 3650. It is the age at which Run deletes messages
-	// that were sent; see [Retention].Sent.
+	// Retention is OUTBOX_RETENTION_DAYS, 1 to 3650. It is how long Run keeps sent messages; see
+	// [Retention].Sent.
 	Retention time.Duration
 }
 
-// ReadSettings reads the settings with a lookup function, such as os.LookupEnv for the environment.
-// It reports all problems in one [ErrInvalid].
+// ReadSettings reads settings through a lookup function such as os.LookupEnv. It reports all
+// problems in a single [ErrInvalid].
 func ReadSettings(lookup func(key string) (string, bool)) (Settings, error) {
 	r := settingsReader{lookup: lookup}
 	s := Settings{
@@ -72,8 +72,8 @@ func (r *settingsReader) number(key string, least, most int) int {
 	return n
 }
 
-// Processor returns cfg with the settings applied. If cfg leaves Timeout or Backoff.Max zero, their
-// defaults follow from the new values.
+// Processor returns cfg with the settings applied. If cfg.Timeout or cfg.Backoff.Max is zero, its
+// default is derived from the new values.
 func (s Settings) Processor(cfg ProcessorConfig) ProcessorConfig {
 	set(&cfg.BatchSize, s.BatchSize)
 	set(&cfg.Lease, s.Lease)

@@ -11,16 +11,16 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// Transport delivers the messages of one topic. Send is called from many goroutines at once. It
-// must return when its context ends. externalID is the provider's id of the message and may be
+// Transport delivers the messages of a topic. Send is called concurrently and must return when its
+// context is done. externalID is the ID that the provider assigned to the message, and may be
 // empty.
 //
-// If Send returns nil, the provider has accepted the message, and it is not sent again. To report
-// what went wrong and whether a retry can help, return an error that wraps a [policy.Failure]. All
-// other errors are transient. An error that wraps context.DeadlineExceeded counts as a timeout,
-// after which the provider may have accepted the message.
+// A nil error means that the provider accepted the message, and it is not sent again. To say what
+// went wrong and whether a retry can help, return an error that wraps a [policy.Failure]. Any other
+// error is treated as transient. An error that wraps context.DeadlineExceeded counts as a timeout,
+// after which the provider may or may not have accepted the message.
 //
-// Delivery is at least once. Send must therefore pass d.ProviderKey to a provider that supports
+// Delivery is at least once, so Send must either pass d.ProviderKey to a provider that supports
 // idempotency keys, or be safe to repeat.
 type Transport interface {
 	Send(ctx context.Context, d Delivery) (externalID string, err error)
@@ -32,8 +32,8 @@ type TransportFunc func(ctx context.Context, d Delivery) (string, error)
 // Send calls f.
 func (f TransportFunc) Send(ctx context.Context, d Delivery) (string, error) { return f(ctx, d) }
 
-// Decode unmarshals the payload of a delivery into a T. If it does not fit, the error is a
-// permanent [policy.Failure] of category payload, because a retry would fail in the same way.
+// Decode unmarshals a delivery's payload into a T. If that fails, it returns a permanent
+// [policy.Failure] with the category payload, because a retry would fail the same way.
 func Decode[T any](d Delivery) (T, error) {
 	var v T
 	if err := json.Unmarshal(d.Payload, &v); err != nil {
@@ -42,8 +42,8 @@ func Decode[T any](d Delivery) (T, error) {
 	return v, nil
 }
 
-// Handle returns a [Transport] that decodes the payload into a T and calls handler, for example for
-// domain events. A message whose payload does not fit T is rejected without calling handler.
+// Handle returns a [Transport] that decodes the payload into a T and calls handler, for example to
+// handle domain events. A message that cannot be decoded is rejected without calling handler.
 func Handle[T any](handler func(ctx context.Context, v T, d Delivery) error) Transport {
 	return TransportFunc(func(ctx context.Context, d Delivery) (string, error) {
 		v, err := Decode[T](d)
@@ -54,17 +54,17 @@ func Handle[T any](handler func(ctx context.Context, v T, d Delivery) error) Tra
 	})
 }
 
-// Limit returns a transport that calls t at a limited rate: at most perSecond sends start per
-// second in this process, evenly spaced. [TopicConfig].Rate is a limit for all processes together.
+// Limit returns a transport that calls t at most perSecond times per second in this process, evenly
+// spaced. For a limit shared by all processes, use [TopicConfig].Rate.
 //
-// If the provider still answers with a [policy.Failure] of category rate_limited and a RetryAfter,
-// all messages wait that long, unless RetryAlone is set. The processor also holds the topic in all
+// If t still returns a [policy.Failure] with the category rate_limited and a RetryAfter, all
+// messages wait that long, unless RetryAlone is set. The processor also holds the topic in all
 // processes; see [Lanes].
 //
-// A message that would wait longer than half of its Timeout is released instead: it returns to the
-// table, its attempt is not counted, and it is due again when it can be sent. Waiting messages
-// occupy slots of Concurrency, so use a separate Processor for a topic with a low rate. A message
-// that t refuses without calling the provider still counts towards the rate.
+// A message that would have to wait more than half its Timeout is released instead: it returns to
+// the table without using an attempt, and becomes due when it can be sent. Waiting messages occupy
+// Concurrency slots, so use a separate Processor for a topic with a low rate. A message that t
+// rejects without calling the provider still counts toward the rate.
 //
 // Limit returns [ErrInvalid] if t is nil or perSecond is not between 0.001 and 1,000,000.
 // NewProcessor cannot check this, because a wrapper may hide the Limit.

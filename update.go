@@ -14,26 +14,26 @@ import (
 	"gorm.io/gorm"
 )
 
-// Cancel withdraws messages that no worker has claimed yet, for example a reminder for an invoice
-// that has been paid. It returns the number of withdrawn messages, which end as cancelled. Messages
-// that are being sent or have ended are not affected.
+// Cancel cancels messages that no worker has claimed yet, such as a reminder for an invoice that
+// has been paid, and returns the number cancelled. Messages that are in flight or finished are not
+// affected.
 //
-// Cancel runs in the caller's transaction, and returns [ErrNoTransaction] if tx is not one. Usually
-// f has IDs, or TenantID and IdempotencyKey.
+// Cancel runs in the caller's transaction and returns [ErrNoTransaction] if tx is not one.
+// Typically f sets IDs, or TenantID and IdempotencyKey.
 //
-// Cancel also withdraws a dead message that blocks its ordering key (see [TopicConfig].OnDead) if f
-// has BlocksKey or the status of the message. The next message of the key is then delivered.
+// If f sets BlocksKey or includes the message's status, Cancel also cancels a dead message that is
+// blocking its ordering key (see [TopicConfig].OnDead). The key's next message is then delivered.
 //
-// A cancelled message gives up its idempotency key. If the payment bounces, the reminder can be
-// enqueued again with the same key, as a new message.
+// A cancelled message gives up its idempotency key. If the payment later bounces, you can enqueue
+// the reminder again with the same key, as a new message.
 //
-// The records stay locked until tx ends, and workers skip them. To withdraw many messages while
-// workers are running, use [CancelAll].
+// The records stay locked until tx commits or rolls back, and workers skip them. To cancel many
+// messages while workers are running, use [CancelAll].
 func Cancel(tx *gorm.DB, f Filter) (int64, error) {
 	return Plugin{}.Cancel(tx, f)
 }
 
-// Cancel is like the function [Cancel], for the plugin's table.
+// Cancel is like the package-level [Cancel] but uses the plugin's table.
 func (p Plugin) Cancel(tx *gorm.DB, f Filter) (int64, error) {
 	in, err := p.findInTransaction(tx)
 	if err != nil {
@@ -62,35 +62,35 @@ func (in *installation) cancelSelection(f Filter) (store.Filter, error) {
 	return in.selection(f)
 }
 
-// Revision holds the changes that [Revise] makes to a message. Fields that are nil stay unchanged.
-// At least one must be set.
+// Revision holds the changes that [Revise] makes to a message. Nil fields are left unchanged. At
+// least one of Recipient and Payload must be set.
 type Revision struct {
 	// Recipient is the new address, at most 2000 characters.
 	Recipient *string
-	// Payload is the new payload. The rules of Message.Payload apply. Use json.RawMessage("null")
-	// for a JSON null.
+	// Payload is the new payload, subject to the same rules as Message.Payload. Use
+	// json.RawMessage("null") for a JSON null.
 	Payload any
-	// TenantID is the tenant of the message, if it is known. It tells a sharded server where the
-	// message is. Others do not need it.
+	// TenantID is the message's tenant, if known. Only a sharded database uses it, to locate the
+	// message.
 	TenantID string
 }
 
-// Revise corrects the recipient or the payload of a message in the caller's transaction, and
-// reports whether it changed the message. Only pending, rejected and failed messages can be
-// changed, and only if no worker is claiming them at that moment. Use [Explain] to see the state of
-// a message. A rejected or failed message is not sent until [Redrive].
+// Revise corrects a message's recipient or payload in the caller's transaction, and reports whether
+// it changed the message. Only pending, rejected and failed messages can be revised, and only while
+// no worker is claiming them. Use [Explain] to see a message's state. A rejected or failed message
+// is not sent until you call [Redrive].
 //
-// The revised message gets a new MessageID and a new ProviderKey, so that providers and consumers
-// do not treat it as a repeat of the old version. This has two consequences. If the outcome of an
-// earlier attempt is unknown, both versions may arrive. A delivery report that refers to the old
-// version by [Delivery.Reference] finds no record. The idempotency key for Enqueue does not change.
+// The revised message gets a new MessageID and ProviderKey, so that providers and consumers do not
+// treat it as a duplicate of the old version. As a result, both versions may arrive if an earlier
+// attempt had an unknown outcome, and a delivery report that carries the old [Delivery.Reference]
+// matches no record. The IdempotencyKey does not change.
 //
 // Revise returns [ErrNoTransaction] if tx is not a transaction, and [ErrInvalid] for values that
-// Enqueue would refuse. Both are detected before any SQL runs. No worker claims the message until
-// tx ends.
+// Enqueue would reject. Both are detected before any SQL runs. Workers cannot claim the message
+// until tx commits or rolls back.
 func Revise(tx *gorm.DB, id int64, r Revision) (bool, error) { return Plugin{}.Revise(tx, id, r) }
 
-// Revise is like the function [Revise], for the plugin's table.
+// Revise is like the package-level [Revise] but uses the plugin's table.
 func (p Plugin) Revise(tx *gorm.DB, id int64, r Revision) (bool, error) {
 	in, err := p.findInTransaction(tx)
 	if err != nil {
@@ -132,47 +132,47 @@ func (in *installation) revision(id int64, r Revision) (change store.Revision, e
 	return change, err
 }
 
-// ReportStatus is the delivery status that a provider reports after it has accepted a message.
+// ReportStatus is the delivery status that a provider reports after accepting a message.
 type ReportStatus string
 
-// The reported statuses. [StatusSent] only means that the provider accepted the message. A report
-// says what happened after that.
+// The delivery statuses. [StatusSent] means only that the provider accepted the message; a report
+// says what happened next.
 const (
 	ReportDelivered  ReportStatus = "delivered"  // the message reached the recipient
 	ReportFailed     ReportStatus = "failed"     // the provider gave up
-	ReportBounced    ReportStatus = "bounced"    // the recipient's server refused it
+	ReportBounced    ReportStatus = "bounced"    // the recipient's server rejected it
 	ReportComplained ReportStatus = "complained" // the recipient reported it as spam
 )
 
 // DeliveryReport is one report from a provider's status webhook.
 type DeliveryReport struct {
 	Reference  string       // Delivery.Reference, if the provider returns it
-	ExternalID string       // provider's id of the message; required without a Reference
+	ExternalID string       // the provider's message ID; required if Reference is empty
 	Status     ReportStatus // required
-	Code       string       // provider's reason, cut to 64 characters; may be empty
+	Code       string       // the provider's reason, truncated to 64 characters; optional
 	At         time.Time    // when it happened, by the provider's clock; required
 
-	// TenantID is the tenant of the message, if it is known. It tells a sharded server where the
-	// message is. Others do not need it.
+	// TenantID is the message's tenant, if known. Only a sharded database uses it, to locate the
+	// message.
 	TenantID string
 }
 
-// RecordReport stores the delivery report of a provider on the record of its message, in the
-// columns report_status, report_code and report_at. found reports whether the record exists. It may
-// not, for example if other applications share the account of the provider.
+// RecordReport stores a provider's delivery report in the report_status, report_code and report_at
+// columns of the message's record. found reports whether the record exists. It may not, for example
+// if other applications share the provider account.
 //
-// Reports may arrive late, twice and in any order. A report that is older than the stored one
-// changes nothing, nor does "delivered" with the same time. The status of the record does not
-// change, and a message that the provider accepted is not resent automatically.
+// Reports can arrive late, twice or out of order. A report older than the stored one is ignored, as
+// is a "delivered" report with the same timestamp. The record's status does not change, and a
+// message that the provider accepted is never resent automatically.
 //
-// Use a Reference if the provider supports it: a report may arrive before the worker has stored the
-// provider's id, and an ExternalID then finds no record. tx must be a transaction, otherwise the
-// error is [ErrNoTransaction]. This allows RecordReport and [ConsumeOnce] to share one transaction.
+// Use Reference if the provider supports it: a report can arrive before the worker has stored the
+// provider's ID, in which case ExternalID matches no record. RecordReport returns
+// [ErrNoTransaction] unless tx is a transaction, which it can share with [ConsumeOnce].
 func RecordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
 	return Plugin{}.RecordReport(tx, r)
 }
 
-// RecordReport is like the function [RecordReport], for the plugin's table.
+// RecordReport is like the package-level [RecordReport] but uses the plugin's table.
 func (p Plugin) RecordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
 	in, err := p.findInTransaction(tx)
 	if err != nil {
