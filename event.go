@@ -149,12 +149,35 @@ type Summary struct {
 	// Errors counts failed claims and outcomes that could not be written in time.
 	Errors int `json:"errors"`
 
+	// Stopped says why [Processor.ProcessAll] returned while messages may still be due. It is empty
+	// if none are, and in the summaries of other calls.
+	Stopped StopReason `json:"stopped,omitempty"`
 	// Warnings lists configuration problems, such as a lease that is too short for the batch.
 	Warnings []string `json:"warnings,omitempty"`
 	// LastError is the SQLSTATE or driver code of the last database error, even if a retry
 	// succeeded. It never contains the error message.
 	LastError string `json:"last_error,omitempty"`
 }
+
+// StopReason says why [Processor.ProcessAll] returned while messages may still be due. The next
+// call continues with them.
+type StopReason string
+
+// The reasons for which [Processor.ProcessAll] stops early.
+const (
+	// StoppedByHold means that a topic, tenant or message type is paused, that a Breaker is open,
+	// or that a provider has asked for a long wait. [Lanes] says which.
+	StoppedByHold StopReason = "hold"
+	// StoppedByRate means that a Rate allows no message for a long time.
+	StoppedByRate StopReason = "rate"
+	// StoppedWithoutProgress means that messages kept coming back without finishing, because they
+	// failed until their first retries were due or because a [Limit] held them back.
+	StoppedWithoutProgress StopReason = "no_progress"
+	// StoppedByDatabase means that a statement failed; see [Summary].LastError.
+	StoppedByDatabase StopReason = "database"
+	// StoppedByContext means that the context ended.
+	StoppedByContext StopReason = "context"
+)
 
 // add adds the counts of another round.
 func (s *Summary) add(o Summary) {
@@ -203,6 +226,9 @@ func (s Summary) attrs() (attrs []slog.Attr) {
 		if count.n != 0 {
 			attrs = append(attrs, slog.Int(count.name, count.n))
 		}
+	}
+	if s.Stopped != "" {
+		attrs = append(attrs, slog.String("stopped", string(s.Stopped)))
 	}
 	if s.LastError != "" {
 		attrs = append(attrs, slog.String("last_error", s.LastError))

@@ -107,8 +107,15 @@ func (s *Store) redriveWaiting(
 }
 
 // waiting returns the ids of the selected unfinished records that match a condition, in order.
-func (s *Store) waiting(db *gorm.DB, f Filter, c condition) (all []int64, err error) {
-	for _, index := range []string{unordered, ordered + " AND dead_at IS NULL"} {
+func (s *Store) waiting(db *gorm.DB, f Filter, c condition) ([]int64, error) {
+	return s.waitingIn(db, f, c, unordered, ordered+" AND dead_at IS NULL")
+}
+
+// waitingIn is like waiting, for the records in the indexes with these conditions.
+func (s *Store) waitingIn(
+	db *gorm.DB, f Filter, c condition, indexes ...string,
+) (all []int64, err error) {
+	for _, index := range indexes {
 		var ids []int64
 		terms := append(s.conditions(f), condition{index, nil}, c)
 		err = s.where(Session(db.Statement.Context, db), terms).Pluck("id", &ids).Error

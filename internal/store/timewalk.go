@@ -12,8 +12,7 @@ import (
 // deadPart is the maximum number of records in a part of a [timeWalk] that only reads them.
 const deadPart = 10_000
 
-// timeWalk reads an index that is sorted by time in parts, either from the oldest record or from
-// the newest. Most walks read the dead records, and one reads those that are due later.
+// timeWalk reads the index of dead records in parts, from the oldest record or from the newest.
 //
 // One query for all dead records may read the whole table instead. The planner does not know that
 // only dead records have certain statuses and codes, and expects to find few of them in the index.
@@ -23,9 +22,8 @@ type timeWalk struct {
 	until string // condition for the others
 	at    any    // end of the previous part, as the driver returns it
 	id    int64
-	bound any   // the walk ends at this time
-	more  []any // further parameters of mark
-	done  bool  // no part is left
+	bound any  // the walk ends at this time
+	done  bool // no part is left
 }
 
 // oldestDead returns a walk over the records that died until a time, oldest first. It begins at the
@@ -84,7 +82,7 @@ func (s *Store) nextByTime(
 			w.at = s.engine.param(at)
 		}
 		return err
-	}, s.sql[w.mark], append([]any{w.at, w.id, w.bound, size - 1}, w.more...)...)
+	}, s.sql[w.mark], w.at, w.id, w.bound, size-1)
 	if !w.done {
 		part = append(part, w.position(w.until))
 	}

@@ -357,7 +357,8 @@ func TestARateIsThatOfAllWorkersTogether(t *testing.T) {
 				for _, outcomes := range f.writes {
 					written += len(outcomes)
 				}
-				require.Less(t, written, 10_000, "few messages are claimed in vain")
+				returned := 4 * returnsPerSecond * (10*time.Second - maxTurn).Seconds()
+				require.Less(t, written, 5000+int(returned), "few messages are claimed in vain")
 			})
 		})
 	}

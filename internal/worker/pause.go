@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,4 +17,13 @@ func pause(ctx context.Context, d time.Duration) {
 	case <-timer.C:
 	case <-ctx.Done():
 	}
+}
+
+// interval limits how often something is done. It is safe for concurrent use.
+type interval struct{ last atomic.Pointer[time.Time] }
+
+// due reports whether it has not returned true within d.
+func (i *interval) due(d time.Duration) bool {
+	last, now := i.last.Load(), time.Now()
+	return (last == nil || now.Sub(*last) >= d) && i.last.CompareAndSwap(last, &now)
 }

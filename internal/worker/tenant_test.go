@@ -126,7 +126,7 @@ func TestATenantIsFastAgainWhenItsProviderIs(t *testing.T) {
 			return "", nil
 		}
 		runWorker(t, cfg, f)
-		elapse(3*time.Second + backlog*time.Millisecond)
+		elapse(3*time.Second + backlog*time.Second/returnsPerSecond)
 		require.Equal(t, backlog, f.count(policy.StatusSent))
 	})
 }

@@ -230,11 +230,11 @@ func checkTenantRate(t *testing.T, db *gorm.DB) {
 		Transport: rec, Rate: policy.Rate{PerSecond: 0.1, Burst: 2, PerTenant: true},
 	}}
 	requireSummary(t, outbox.Summary{Claimed: 9, Sent: 6, Held: 3}, once(t, db, cfg))
-	requireSummary(t, outbox.Summary{}, once(t, db, cfg))
 	for _, r := range records(t, db)[6:] {
 		requireSound(t, r)
 		require.Zero(t, r.Attempts)
-		require.InDelta(t, 10*time.Second, r.DueAt.Sub(r.UpdatedAt), float64(2*time.Second))
+		require.InDelta(t, 3*time.Second, r.DueAt.Sub(r.UpdatedAt), float64(time.Second),
+			"no turn is further ahead, because the rate may be raised")
 	}
 	outboxtest.Elapse(t, db, 12*time.Second)
 	elapseRate(t, db, 12*time.Second)

@@ -64,7 +64,7 @@ func TestC30_OutboxesInOneDatabaseKeepApart(t *testing.T) {
 		case "app.outbox":
 			schema, table = "app", "outbox"
 		}
-		require.EqualValues(t, 7,
+		require.EqualValues(t, 8,
 			rig.Scalar[int](t, db,
 				`SELECT count(*) FROM pg_index WHERE indrelid = format('%I.%I', ?::text, ?::text)::regclass`,
 				schema, table), "indexes of %s", p.Table)
@@ -95,6 +95,6 @@ func TestC30_OutboxesInOneSQLiteFileKeepApart(t *testing.T) {
 		rig.AfterLife(t, db, p)
 	}
 	require.EqualValues(
-		t, 18, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
+		t, 21, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
 	)
 }

@@ -97,10 +97,10 @@ func TestC143_ProcessAllDoesNotSpin(t *testing.T) {
 		want outbox.Summary
 	}{
 		"on retries that are due at once": {
-			errors.New("down"), outbox.Summary{Claimed: 5, Retried: 5},
+			errors.New("down"), outbox.Summary{Claimed: 5, Retried: 5, Stopped: outbox.StoppedWithoutProgress},
 		},
 		"on messages that are held back": {
-			policy.Failure{Unattempted: true}, outbox.Summary{Claimed: 5, Released: 5},
+			policy.Failure{Unattempted: true}, outbox.Summary{Claimed: 5, Released: 5, Stopped: outbox.StoppedWithoutProgress},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,6 +124,7 @@ func TestC143_ProcessAllEndsWithItsContext(t *testing.T) {
 	s := processAll(t, sqlitetest.Open(t), ctx, 30, transport, policy.Backoff{})
 	require.Equal(t, 14, s.Claimed, "two batches")
 	require.Equal(t, 14, s.Sent+s.Released)
+	require.Equal(t, outbox.StoppedByContext, s.Stopped)
 }
 
 func TestC143_ProcessAllEndsWhenTheDatabaseFails(t *testing.T) {
@@ -140,6 +141,7 @@ func TestC143_ProcessAllEndsWhenTheDatabaseFails(t *testing.T) {
 	s := processAll(t, db, context.Background(), 30, transport, policy.Backoff{})
 	require.Equal(t, 14, s.Sent)
 	require.Equal(t, 1, s.Errors)
+	require.Equal(t, outbox.StoppedByDatabase, s.Stopped)
 	require.NotEmpty(t, s.LastError)
 	require.Less(t, time.Since(began), time.Minute)
 }
