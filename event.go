@@ -166,12 +166,12 @@ type StopReason string
 // The reasons for which [Processor.ProcessAll] stops early.
 const (
 	// StoppedByHold means that a topic, tenant or message type is paused, that a Breaker is open,
-	// or that a provider has asked for a long wait. [Lanes] says which.
+	// or that a provider has requested a long delay. [Lanes] says which.
 	StoppedByHold StopReason = "hold"
 	// StoppedByRate means that a Rate allows no message for a long time.
 	StoppedByRate StopReason = "rate"
 	// StoppedWithoutProgress means that messages kept coming back without finishing, because they
-	// failed until their first retries were due or because a [Limit] held them back.
+	// failed until their first retries were due or because a [Limit] throttled them.
 	StoppedWithoutProgress StopReason = "no_progress"
 	// StoppedByDatabase means that a statement failed; see [Summary].LastError.
 	StoppedByDatabase StopReason = "database"

@@ -11,25 +11,25 @@ type Verb string
 
 // The verbs.
 const (
-	View    Verb = "view"    // see a page; Options.Reveal decides about private data
-	Pause   Verb = "pause"   // pause or resume the delivery of a lane
-	Redrive Verb = "redrive" // send messages again, or at once instead of later
-	Cancel  Verb = "cancel"  // withdraw messages that have not been sent
-	Purge   Verb = "purge"   // delete records that have ended, or the content of messages
+	View    Verb = "view"    // view a page; Options.Reveal controls private data
+	Pause   Verb = "pause"   // pause or resume a lane
+	Redrive Verb = "redrive" // resend messages, or retry them now
+	Cancel  Verb = "cancel"  // cancel unsent messages
+	Purge   Verb = "purge"   // delete finished records, or redact messages
 )
 
-// Action is what a user wants to do. Options.Authorize decides about it.
+// Action is what a user wants to do. Options.Authorize allows or denies it.
 type Action struct {
-	// Verb is the kind of the action.
+	// Verb is the kind of action.
 	Verb Verb
-	// Topic is the only topic that the action concerns. Empty: any topic.
+	// Topic is the topic that the action is limited to, or empty if it can affect any topic.
 	Topic string
-	// TenantID is the only tenant that the action concerns. Empty: any tenant.
+	// TenantID is the tenant that the action is limited to, or empty if it can affect any tenant.
 	TenantID string
 }
 
-// ReadOnly is a value for Options.Authorize. It allows everyone who reaches the dashboard to view
-// it, and nobody to change anything.
+// ReadOnly is an Options.Authorize function that lets anyone who can reach the dashboard view it,
+// and lets nobody change anything.
 func ReadOnly(_ *http.Request, a Action) error {
 	if a.Verb == View {
 		return nil

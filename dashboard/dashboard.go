@@ -1,30 +1,31 @@
-// Package dashboard shows an outbox in the browser: which messages wait, which have failed and why,
-// and the actions that repair them. It is an [http.Handler] of the application:
+// Package dashboard is a web UI for an outbox. It shows which messages are waiting, which have
+// failed and why, and offers actions to repair them. Mount it in your application as an
+// [http.Handler]:
 //
 //	h, err := dashboard.New(db, dashboard.Options{Authorize: dashboard.ReadOnly})
 //	mux.Handle("/outbox/", requireAdmin(h))
 //
 // # Authentication
 //
-// The dashboard does not authenticate anyone. Put the authentication of the application in front of
-// it, such as requireAdmin above. Options.Authorize then decides what the user may do.
+// The dashboard does not authenticate users. Put your application's authentication in front of it,
+// like requireAdmin above. Options.Authorize then decides what each user may do.
 //
 // # Mounting
 //
-// The handler works below any path of an [http.ServeMux]. For another router, remove the prefix
-// with [http.StripPrefix]. All links are relative, so a proxy may change the prefix.
+// The handler works under any path of an [http.ServeMux]. With another router, remove the prefix
+// with [http.StripPrefix]. All links are relative, so a proxy may rewrite the prefix.
 //
 // # Several databases
 //
-// [NewFleet] shows the outboxes of several databases or shards as one.
+// [NewFleet] shows the outboxes of several databases or shards in one dashboard.
 //
 // # Private data
 //
-// Pages do not contain payloads, headers and recipients, unless Options.Reveal allows it.
+// Pages omit payloads, headers and recipients unless Options.Reveal allows them.
 //
 // # JSON
 //
-// Each page is also available as JSON, with the header "Accept: application/json".
+// Every page is also available as JSON with the header "Accept: application/json".
 package dashboard
 
 import (
@@ -40,32 +41,32 @@ import (
 	"gorm.io/gorm"
 )
 
-// DefaultTimeout is the default of [Options].Timeout.
+// DefaultTimeout is the default for [Options].Timeout.
 const DefaultTimeout = 5 * time.Second
 
-// Options are the settings of a dashboard. Only Authorize is required.
+// Options configures a dashboard. Only Authorize is required.
 type Options struct {
-	// Authorize decides whether the user of a request may perform an action. An error refuses it.
-	// It is called for every page and again for every change. It is also called to decide which
-	// actions a page offers, so it must not have side effects. Use [ReadOnly] to allow only
-	// viewing.
+	// Authorize decides whether the request's user may perform an action, and returns an error to
+	// deny it. It is called for every page and again for every change. It also determines which
+	// actions a page offers, so it must have no side effects. Use [ReadOnly] for view-only access.
 	Authorize func(r *http.Request, a Action) error
-	// Reveal decides whether the user of a request may see the recipient, the payload and the
-	// headers of a record. These fields are not set in the record that it receives. The user still
-	// has to ask for them, and each such request is logged. Nil: nobody may see them.
+	// Reveal decides whether the request's user may see a record's recipient, payload and headers.
+	// Those fields are empty in the record that it receives. The user still has to request them,
+	// and each request is logged. If nil, nobody may see them.
 	Reveal func(r *http.Request, record outbox.Record) bool
-	// Actor returns the name of the user of a request, for the log and for the notes of pauses.
-	// Nil: the log has no names.
+	// Actor returns the name of the request's user, for the log and for pause notes. If nil, no
+	// names are logged.
 	Actor func(r *http.Request) string
-	// Plugin selects the outbox if the database has several. Zero: the only one or the default one.
+	// Plugin selects the outbox if the database has several. The zero value selects the default
+	// outbox, or the only one.
 	Plugin outbox.Plugin
-	// Logger receives one line for each change and each revealed record, and the errors of the
-	// database. Nil: nothing is logged.
+	// Logger receives database errors, and one line for each change and each revealed record. If
+	// nil, nothing is logged.
 	Logger *slog.Logger
-	// TrustedOrigins are other origins that may send forms to the dashboard, such as
-	// "https://admin.example.com". They are needed only if a proxy changes the Host header.
+	// TrustedOrigins are additional origins that may submit forms to the dashboard, such as
+	// "https://admin.example.com". They are needed only if a proxy rewrites the Host header.
 	TrustedOrigins []string
-	// Timeout limits the database queries of one page. Zero: [DefaultTimeout].
+	// Timeout limits the database queries for one page. Defaults to [DefaultTimeout].
 	Timeout time.Duration
 }
 
@@ -80,8 +81,8 @@ type Handler struct {
 	noMinutes  sync.Once // for its line in the log
 }
 
-// New returns a dashboard of the outbox in db. It returns [outbox.ErrInvalid] for invalid options,
-// and [outbox.ErrNotInstalled] if db has no such outbox.
+// New returns a dashboard for the outbox in db. It returns [outbox.ErrInvalid] if the options are
+// invalid, and [outbox.ErrNotInstalled] if db has no such outbox.
 func New(db *gorm.DB, o Options) (*Handler, error) {
 	h := &Handler{}
 	if err := h.init(o, h.routes()); err != nil {
@@ -102,12 +103,11 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: dashboard: %w", outbox.ErrInvalid, fmt.Errorf(format, args...))
 }
 
-// Run collects the samples of the charts and performs the bulk actions until ctx ends. It then
-// stops the running action, and returns nil.
+// Run samples data for the charts and runs bulk actions in the background until ctx is done. It
+// then stops any running action and returns nil.
 //
-// Without Run, the charts contain only the times at which somebody looked at the overview. A bulk
-// action ends with the request that began it, after 20 seconds at most, and can be repeated for the
-// rest.
+// Without Run, the charts have data only for times when someone viewed the overview, and a bulk
+// action runs within its request, for at most 20 seconds. Repeat the action to process the rest.
 func (h *Handler) Run(ctx context.Context) error {
 	defer h.operations.serve(ctx)()
 	ticker := time.NewTicker(sampleInterval)

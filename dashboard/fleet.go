@@ -14,19 +14,20 @@ import (
 )
 
 // Fleet serves one dashboard for several databases, such as the shards of a keyspace. Its pages
-// cover all of them and say where each record is. Pauses and bulk actions apply to all. Links lead
-// to the dashboard of a single database, below databases/. Use [NewFleet] to create one.
+// cover all databases and show which one each record is in. Pauses and bulk actions apply to all of
+// them. Each database also has its own dashboard, linked under databases/. Use [NewFleet] to create
+// one.
 //
-// A database that fails is named on each page, and the others are shown and changed. A page waits
-// for it up to Options.Timeout.
+// If a database fails, every page names it, and the others remain usable. A page waits up to
+// Options.Timeout for it.
 type Fleet struct {
 	site
 	databases []*Handler // by name
 }
 
-// NewFleet returns a dashboard of the outboxes in dbs, whose keys are the names that pages and logs
-// show. The options apply to each. It returns the errors of [New], and [outbox.ErrInvalid] if dbs
-// is empty or a name is.
+// NewFleet returns a dashboard for the outboxes in dbs, whose keys are the names shown on pages and
+// in logs. The options apply to every database. It returns the same errors as [New], and
+// [outbox.ErrInvalid] if dbs is empty or has an empty name.
 func NewFleet(dbs map[string]*gorm.DB, o Options) (*Fleet, error) {
 	f := &Fleet{}
 	if err := f.init(o, f.routes()); err != nil {

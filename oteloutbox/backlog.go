@@ -20,15 +20,15 @@ import (
 // metrics.
 const queryTimeout = 5 * time.Second
 
-// Backlog adds metrics about the waiting messages in db. They cover the outboxes that have this
-// Telemetry as their Instrument. Without one, it returns [outbox.ErrNotInstalled].
+// Backlog registers metrics for the messages waiting in db. They cover the outboxes that use this
+// Telemetry as their Instrument. If there are none, Backlog returns [outbox.ErrNotInstalled].
 //
-// Call Backlog once for each database, in the processes that run processors, and in one that does
-// not, so that the numbers outlive them. Each process reports the same numbers: use the maximum,
-// not the sum.
+// Call Backlog once per database in the processes that run processors, and in one process that does
+// not, so that the metrics continue when the workers are down. Every process reports the same
+// values, so aggregate with max, not sum.
 //
-// The numbers come from [outbox.Backlog]. It is called when metrics are collected, at most once per
-// Interval. While the database does not answer, these metrics are absent.
+// The values come from [outbox.Backlog], which is called at collection time, at most once per
+// Interval. The metrics are absent while the database is unavailable.
 func (t *Telemetry) Backlog(db *gorm.DB) error {
 	if db == nil || db.Config == nil {
 		return fmt.Errorf("oteloutbox: %w: the handle is nil", outbox.ErrNotInstalled)

@@ -69,7 +69,7 @@ func (s *served) labels(status outbox.Status) labels {
 	return labels{table: s.table, topic: s.topic, operation: deliverName, status: string(status)}
 }
 
-// Attempt implements [outbox.Instrument]. It creates the span and the metrics of an attempt.
+// Attempt implements [outbox.Instrument]. It records an attempt's span and metrics.
 func (t *Telemetry) Attempt(
 	ctx context.Context, table string, d outbox.Delivery,
 ) (context.Context, func(outbox.Attempt)) {
@@ -205,10 +205,9 @@ func unattempted(reason policy.Category) string {
 	}
 }
 
-// Quiet returns a context for [outbox.Processor.Run] that drops the spans of a traced driver. A
-// processor queries the table every second, and each query would create a span. Spans of deliveries
-// and their child spans are kept. Quiet works with samplers that follow the parent span, as the
-// SDK's default does.
+// Quiet returns a context for [outbox.Processor.Run] that suppresses spans from a traced database
+// driver. Without it, each of the processor's polls, one per second, creates a span. Delivery spans
+// and their children are kept. Quiet requires a parent-based sampler, which is the SDK's default.
 func Quiet(ctx context.Context) context.Context {
 	var cfg trace.SpanContextConfig
 	_, _ = rand.Read(cfg.TraceID[:]) // never fails

@@ -13,8 +13,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Enqueue implements [outbox.Instrument]. It creates a span for the call, and returns the context
-// of the span as headers for the messages. The span ends before the transaction does.
+// Enqueue implements [outbox.Instrument]. It starts a span for the call and returns the span's
+// context as message headers. The span ends before the transaction does.
 func (t *Telemetry) Enqueue(
 	ctx context.Context, table string, ms []outbox.Message,
 ) (map[string]string, func([]outbox.Receipt, error)) {

@@ -7,9 +7,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Handler returns a handler that adds trace_id and span_id to log lines whose context has a span,
-// and passes all lines to h. Use it in the Logger of a processor, so that the lines about an
-// attempt refer to its span. The contrib package otelslog does not need it.
+// Handler wraps h in a handler that adds trace_id and span_id to log records whose context has a
+// span. Use it in a processor's Logger to link an attempt's log lines to its span. It is not needed
+// with the contrib package otelslog.
 func Handler(h slog.Handler) slog.Handler { return handler{h} }
 
 type handler struct{ slog.Handler }

@@ -1,5 +1,5 @@
-// Package oteloutbox reports traces and metrics of an outbox to OpenTelemetry. The traces connect
-// the request that enqueues a message with its delivery in another process.
+// Package oteloutbox reports an outbox's traces and metrics to OpenTelemetry. Traces link the
+// request that enqueues a message to its delivery in another process.
 //
 //	tel, err := oteloutbox.New(oteloutbox.Options{}) // the global providers
 //	err = db.Use(outbox.Plugin{Instrument: tel})     // traces and metrics of this process
@@ -7,19 +7,18 @@
 //
 // # Private data
 //
-// Spans, metrics and logs contain topics, types, ids, categories and codes. They never contain a
-// payload, a recipient, a tenant, an idempotency key, the value of a header or the text of an
-// error.
+// Spans, metrics and logs contain topics, types, IDs, categories and codes. They never contain a
+// payload, a recipient, a tenant, an idempotency key, a header value or an error message.
 //
 // # Dashboard and alerts
 //
-// The folder of this package has a Grafana dashboard and Prometheus alerts for the metrics. The
-// file docs/telemetry.md in the repository lists all spans, attributes and metrics.
+// This package's directory has a Grafana dashboard and Prometheus alerts for the metrics.
+// docs/telemetry.md lists all spans, attributes and metrics.
 //
 // # Dependencies
 //
-// The package is a separate module, so the outbox itself does not depend on OpenTelemetry. It
-// depends only on the OpenTelemetry API, not on the SDK.
+// This package is a separate module, so the core does not depend on OpenTelemetry. It depends only
+// on the OpenTelemetry API, not on the SDK.
 package oteloutbox
 
 import (
@@ -37,28 +36,29 @@ import (
 
 const scope = "github.com/gorm-outbox/outbox/oteloutbox"
 
-// DefaultInterval is the default of [Options].Interval.
+// DefaultInterval is the default for [Options].Interval.
 const DefaultInterval = 15 * time.Second
 
 // Options configures a [Telemetry]. The zero value is ready to use.
 type Options struct {
-	// TracerProvider creates the spans. Nil: the global provider, even if it is set later.
+	// TracerProvider creates the spans. Defaults to the global provider, even if that is set later.
 	TracerProvider trace.TracerProvider
-	// MeterProvider creates the metrics. Nil: the global provider, even if it is set later.
+	// MeterProvider creates the metrics. Defaults to the global provider, even if that is set
+	// later.
 	MeterProvider metric.MeterProvider
-	// Propagator writes the trace context to the headers of messages and reads it from them. Nil:
-	// W3C Trace Context, with the headers traceparent and tracestate. Headers are stored in the
-	// table and sent to brokers, so do not add baggage that contains personal data.
+	// Propagator injects the trace context into message headers and extracts it from them. Defaults
+	// to W3C Trace Context (traceparent and tracestate). Headers are stored in the table and sent
+	// to brokers, so do not add baggage that contains personal data.
 	Propagator propagation.TextMapPropagator
-	// Parent makes the span of a delivery a child of the span that enqueued the message, so that
-	// both are in one trace. False: each delivery starts its own trace, with a link to that span.
-	// Retries can come hours later, when many tools have already closed the trace.
+	// Parent makes a delivery's span a child of the span that enqueued the message, so that both
+	// are in one trace. By default each delivery starts a new trace that links to that span,
+	// because retries can come hours later, when many tools have already closed the trace.
 	Parent bool
-	// Interval is the minimum time between two queries for [Telemetry.Backlog]. Zero: 15 s.
+	// Interval is the minimum time between queries for [Telemetry.Backlog]. Defaults to 15 seconds.
 	Interval time.Duration
-	// Database tells the outboxes of several databases apart, such as the shards of an
-	// [outbox.Fleet]: with "EU", the attribute outbox.table is "EU/outbox". Each database then
-	// needs a Telemetry of its own. Empty: the attribute is the name of the table.
+	// Database distinguishes outboxes in different databases, such as the shards of an
+	// [outbox.Fleet]: with "EU", the outbox.table attribute is "EU/outbox". Each database then
+	// needs its own Telemetry. If empty, the attribute is just the table name.
 	Database string
 }
 

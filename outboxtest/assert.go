@@ -14,20 +14,20 @@ import (
 
 // Match selects records. A zero field matches any value.
 type Match struct {
-	// Plugin selects the outbox if there are several. The zero value means the outbox on the
-	// default table, or the only one that is installed.
+	// Plugin selects the outbox if there are several. The zero value selects the default outbox, or
+	// the only one installed.
 	Plugin outbox.Plugin
 	// Topic, Type, Recipient, TenantID and IdempotencyKey are compared with the values that the
 	// database returns.
 	Topic, Type, Recipient, TenantID, IdempotencyKey string
-	// Payload is compared as JSON. A struct therefore matches a map or a json.RawMessage with the
-	// same content.
+	// Payload is compared as JSON, so a struct matches a map or a json.RawMessage with the same
+	// content.
 	Payload any
 }
 
-// RequireEnqueued requires that exactly one record matches, and returns it. With the handle of a
-// transaction it also sees the transaction's uncommitted messages. A sent message still matches
-// until its record is deleted.
+// RequireEnqueued requires that exactly one record matches, and returns it. Given a transaction, it
+// also sees that transaction's uncommitted messages. A sent message keeps matching until its record
+// is deleted.
 func RequireEnqueued(t TB, db *gorm.DB, m Match) outbox.Record {
 	t.Helper()
 	return RequireCount(t, db, 1, m)[0]
@@ -39,7 +39,7 @@ func RequireNotEnqueued(t TB, db *gorm.DB, m Match) {
 	RequireCount(t, db, 0, m)
 }
 
-// RequireCount requires that exactly n records match, and returns them in the order of enqueue.
+// RequireCount requires that exactly n records match, and returns them in enqueue order.
 func RequireCount(t TB, db *gorm.DB, n int, m Match) []outbox.Record {
 	t.Helper()
 	all, err := table.Read(db, m.Plugin)
@@ -59,7 +59,7 @@ func RequireCount(t TB, db *gorm.DB, n int, m Match) []outbox.Record {
 	return found
 }
 
-// String describes the search without values that may be private.
+// String describes the match, omitting values that may be private.
 func (m Match) String() string {
 	var parts []string
 	for _, f := range []struct{ name, text string }{

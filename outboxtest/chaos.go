@@ -11,37 +11,37 @@ import (
 
 // ChaosOptions configures [Chaos]. The zero value works for a transport that accepts any message.
 type ChaosOptions struct {
-	// Messages is the number of messages. Twenty are enough for each fault to occur. Zero: 100.
+	// Messages is the number of messages to send. Twenty are enough to trigger every fault.
+	// Defaults to 100.
 	Messages int
-	// Message returns the message with the number n, starting at 0. Its MaxAttempts is ignored,
-	// because the faults use up attempts. Nil: topic "chaos" and the payload {"n": n}.
+	// Message returns the nth message, starting at 0. Its MaxAttempts is ignored, because faults
+	// use up attempts. By default, messages have the topic "chaos" and the payload {"n": n}.
 	Message func(n int) outbox.Message
-	// Received returns what the receiver has accepted, with repeats: the MessageID or the
-	// ProviderKey of each delivery. It is called once, at the end. Nil: a message counts as
-	// received if the transport returned no error, which does not find a transport that loses
-	// messages.
+	// Received returns the MessageID or ProviderKey of every delivery that the receiver accepted,
+	// including duplicates. It is called once, at the end. If nil, a message counts as received
+	// when the transport returns no error, so Chaos cannot detect a transport that loses messages.
 	Received func() []string
 	// Plugin selects the outbox if there are several.
 	Plugin outbox.Plugin
 }
 
-// Chaos delivers messages through the transport while workers, statements and the provider fail. It
-// then compares what was committed with what was delivered, and fails the test unless
+// Chaos delivers messages through the transport while injecting worker, statement and provider
+// failures. It then compares what was committed with what was delivered, and fails the test unless:
 //
-//   - every committed message was delivered, and none of a transaction that was rolled back,
-//   - a fault explains every repeated delivery,
-//   - no result of a worker whose lease had expired was recorded.
+//   - every committed message was delivered, and no rolled-back message was;
+//   - every duplicate is explained by an injected fault;
+//   - no result was recorded for a worker whose lease had expired.
 //
-// Otherwise it logs the faults, and the duplicates that they caused.
+// On success it logs the faults and the duplicates that they caused.
 //
-// Chaos runs several workers in this process. Each run has the same faults: workers die before and
-// after they call the transport; statements fail before they run, or run and lose their reply; the
-// provider accepts a message, and its reply is lost; leases expire while a worker is busy, and the
-// worker continues after another has taken over. Chaos ends the leases itself instead of waiting
-// for them, so a run takes a few seconds at most.
+// Chaos runs several workers in this process and injects the same faults on every run. Workers
+// crash before and after calling the transport. Statements fail before they run, or run and lose
+// their response. The provider accepts a message but its response is lost. Leases expire while a
+// worker is busy, and that worker continues after another has taken over. Chaos expires leases
+// itself instead of waiting for them, so a run takes a few seconds at most.
 //
-// The outbox of db must have no unfinished messages and no other workers. The transport should call
-// a test server instead of the provider.
+// The outbox in db must have no unfinished messages and no other workers. The transport should call
+// a test server, not the real provider.
 func Chaos(t testing.TB, db *gorm.DB, transport outbox.Transport, o ChaosOptions) {
 	t.Helper()
 	if o.Messages == 0 {

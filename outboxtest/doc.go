@@ -1,18 +1,18 @@
-// Package outboxtest provides helpers for the tests of an application.
+// Package outboxtest helps you test applications that use the outbox.
 //
-//   - [RequireEnqueued], [RequireNotEnqueued] and [RequireCount] check which messages a transaction
-//     has enqueued, before or after its commit.
-//   - [Recorder] is a transport that records deliveries and returns the results that the test sets.
-//   - [GuardHTTP] finds HTTP calls that the application makes inside a transaction.
-//   - [Drain] delivers the messages that are due. [Elapse] simulates the passage of time.
-//   - sqlitetest.Open, in the package sqlitetest of this directory, opens a database in memory.
+//   - [RequireEnqueued], [RequireNotEnqueued] and [RequireCount] assert which messages a
+//     transaction enqueued, before or after it commits.
+//   - [Recorder] is a fake transport that records deliveries and returns scripted results.
+//   - [GuardHTTP] detects HTTP calls made inside a transaction.
+//   - [Drain] delivers all due messages, and [Elapse] simulates the passage of time.
+//   - Open, in the subpackage sqlitetest, opens an in-memory database.
 //
-// Two tests prove that the outbox works with your database. Run them with the engine, driver and
-// GORM configuration that you use in production:
+// Two test suites verify that the outbox works with your database. Run them with the engine, driver
+// and GORM configuration that you use in production:
 //
-//   - contract.Run, in the package contract of this directory, checks each guarantee of the outbox.
-//   - [Chaos] also tests your transport. It kills workers and breaks statements, and then accounts
-//     for every message.
+//   - Run, in the subpackage contract, checks each of the outbox's guarantees.
+//   - [Chaos] also tests your transport. It kills workers and fails statements, then accounts for
+//     every message.
 package outboxtest
 
 // TB is the part of [testing.TB] that the helpers need.

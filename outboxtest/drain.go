@@ -14,10 +14,9 @@ import (
 // maxRounds limits a Drain that never ends, for example because a transport enqueues messages.
 const maxRounds = 1000
 
-// Drain delivers all messages that are due, including those that become due meanwhile. It returns
-// the total counts of all rounds. It does not wait for retries that are due later. See [Elapse]. If
-// plugin is given, Drain uses the outbox of that plugin. The test fails if the database returns an
-// error.
+// Drain delivers all due messages, including any that become due while it runs, and returns the
+// total counts. It does not wait for future retries; see [Elapse]. If a plugin is given, Drain uses
+// that plugin's outbox. The test fails if the database returns an error.
 func Drain(
 	t testing.TB, db *gorm.DB, transports map[string]outbox.Transport, plugin ...outbox.Plugin,
 ) outbox.Summary {
@@ -53,9 +52,9 @@ func add(total *outbox.Summary, s outbox.Summary) {
 	total.Held += s.Held
 }
 
-// Elapse simulates the passage of d. It moves the due times, leases and expiry times of all records
-// without a final status that much closer, and the ends of pauses and holds, so a test of retries
-// does not have to wait.
+// Elapse simulates the passage of d, so that a test does not have to wait for retries. It subtracts
+// d from the due time, lease and expiry time of every unfinished record, and from the end of every
+// pause and hold.
 func Elapse(t testing.TB, db *gorm.DB, d time.Duration, plugin ...outbox.Plugin) {
 	t.Helper()
 	require.Positive(t, d, "the duration must be positive")

@@ -9,21 +9,20 @@ import (
 	"gorm.io/gorm"
 )
 
-// GuardHTTP fails the test when the client makes a call inside an open transaction of db. Such a
-// call is a dual write: a rollback does not undo it, and a slow provider keeps the transaction
-// open. The failure shows where the transaction began and where the call was made. The call itself
-// goes on. The guard ends with the test.
+// GuardHTTP fails the test if the client makes a request inside an open transaction on db. Such a
+// request is a dual write: a rollback does not undo it, and a slow provider keeps the transaction
+// open. The failure shows where the transaction began and where the request was made. The request
+// itself still goes through. The guard is removed when the test ends.
 //
-// Call GuardHTTP before the application gets db. It sees transactions that [gorm.DB.Transaction]
-// and [gorm.DB.Begin] begin, and those that GORM begins for a single write, in which model hooks
-// such as AfterCreate run.
+// Call GuardHTTP before passing db to the application. It sees transactions started by
+// [gorm.DB.Transaction] and [gorm.DB.Begin], and the implicit transaction around a single write, in
+// which model hooks such as AfterCreate run.
 //
-// A call belongs to a transaction if its goroutine began the transaction or ran a statement in it,
-// and the transaction is still open. The guard therefore does not see a call that another goroutine
-// makes for the transaction, a call through another client, and a transaction that does not use
-// GORM. A test that runs the application inside a transaction of its own, to roll it back at the
-// end, cannot use the guard: it would report every call. Parallel tests can share db, but each
-// needs its own client.
+// A request belongs to an open transaction if its goroutine began that transaction or ran a
+// statement in it. The guard therefore misses requests from other goroutines, requests through
+// other clients, and transactions that bypass GORM. It cannot be used in a test that wraps the
+// application in a transaction to roll back at the end, because it would report every request.
+// Parallel tests can share db, but each needs its own client.
 func GuardHTTP(t testing.TB, db *gorm.DB, client *http.Client) {
 	t.Helper()
 	require.NotNil(t, client, "the client is nil; pass the one that the application uses")

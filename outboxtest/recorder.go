@@ -15,7 +15,7 @@ import (
 const waitLimit = 30 * time.Second
 
 // Recorder is a transport that records deliveries and returns scripted results. Each delivery
-// consumes one [Result]. After the last one, every delivery is accepted with a generated id. The
+// consumes one [Result]. After the last one, every delivery is accepted with a generated ID. The
 // zero value accepts everything. A Recorder is safe for concurrent use. Several topics and
 // processors can share it.
 type Recorder struct {
@@ -47,8 +47,8 @@ func (r *Recorder) Then(results ...Result) *Recorder {
 	return r
 }
 
-// For sets results for the deliveries that match. These deliveries use the script only after their
-// own results are used up. match must not call the recorder.
+// For scripts results for the deliveries that match. Matching deliveries fall back to the main
+// script once these results are used up. match must not call the recorder.
 func (r *Recorder) For(match func(outbox.Delivery) bool, results ...Result) *Recorder {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,7 @@ func (r *Recorder) Send(ctx context.Context, d outbox.Delivery) (externalID stri
 	return result.play(ctx, d)
 }
 
-// SendBatch is an [outbox.BatchFunc], for an application that uses [outbox.Batch]. Each message has
+// SendBatch is an [outbox.BatchFunc], for applications that use [outbox.Batch]. Each message gets
 // the result that Send would return.
 func (r *Recorder) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
@@ -133,7 +133,7 @@ func clone(d outbox.Delivery) outbox.Delivery {
 	return d
 }
 
-// Deliveries returns all deliveries so far in the order of arrival, including those in progress.
+// Deliveries returns all deliveries so far in arrival order, including those in flight.
 func (r *Recorder) Deliveries() []outbox.Delivery {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// Result is the reaction of a [Recorder] to one delivery. The zero value accepts the message with a
-// generated id.
+// Result is how a [Recorder] responds to one delivery. The zero value accepts the message with a
+// generated ID.
 type Result struct {
 	play func(ctx context.Context, d outbox.Delivery) (externalID string, err error)
 }
@@ -19,7 +19,7 @@ func Do(f func(ctx context.Context, d outbox.Delivery) (externalID string, err e
 	return Result{f}
 }
 
-// Accept accepts the message with the given external id.
+// Accept accepts the message with the given external ID.
 func Accept(externalID string) Result {
 	return Do(func(context.Context, outbox.Delivery) (string, error) { return externalID, nil })
 }
@@ -29,7 +29,7 @@ func Fail(err error) Result {
 	return Do(func(context.Context, outbox.Delivery) (string, error) { return "", err })
 }
 
-// Refuse returns a permanent failure, regardless of the default class of the category.
+// Refuse returns a permanent failure, regardless of the category's default class.
 func Refuse(category policy.Category, code string) Result {
 	return Fail(&policy.Failure{Category: category, Code: code, Class: policy.Permanent})
 }
@@ -39,7 +39,7 @@ func Panic(v any) Result {
 	return Do(func(context.Context, outbox.Delivery) (string, error) { panic(v) })
 }
 
-// Exit ends the goroutine of the transport, like t.FailNow.
+// Exit terminates the transport's goroutine, as t.FailNow does.
 func Exit() Result {
 	return Do(func(context.Context, outbox.Delivery) (string, error) {
 		runtime.Goexit()
@@ -47,7 +47,7 @@ func Exit() Result {
 	})
 }
 
-// Hang waits until the context of the attempt ends, and returns the context error.
+// Hang blocks until the attempt's context is done, and returns the context's error.
 func Hang() Result {
 	return Do(func(ctx context.Context, _ outbox.Delivery) (string, error) {
 		<-ctx.Done()
@@ -55,8 +55,8 @@ func Hang() Result {
 	})
 }
 
-// IgnoreContext ignores the context of the attempt. It waits until the channel is closed and then
-// accepts the message.
+// IgnoreContext ignores the attempt's context. It blocks until the channel is closed, then accepts
+// the message.
 func IgnoreContext(until <-chan struct{}) Result {
 	return Do(func(context.Context, outbox.Delivery) (string, error) {
 		<-until

@@ -1,12 +1,12 @@
-// Package pgwake wakes processors through LISTEN and NOTIFY of PostgreSQL. A message that one
-// process enqueues is then delivered by another within milliseconds after the commit:
+// Package pgwake wakes processors through PostgreSQL's LISTEN and NOTIFY, so that a message
+// enqueued by one process is delivered by another within milliseconds of the commit:
 //
-//	db.Use(outbox.Plugin{WakeUp: true}) // the processes that enqueue
+//	db.Use(outbox.Plugin{WakeUp: true}) // in processes that enqueue
 //
-//	listener, err := pgwake.New(db) // the processes that deliver
+//	listener, err := pgwake.New(db) // in processes that deliver
 //	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{Listener: listener, …})
 //
-// The package is a separate module, so the outbox itself does not depend on pgx.
+// This package is a separate module, so the core does not depend on pgx.
 package pgwake
 
 import (
@@ -34,9 +34,9 @@ const echoWithin = 5 * time.Second
 // has lost its server can keep a connection open for ever.
 const pingAfter = 30 * time.Second
 
-// ErrNoNotifications means that notifications do not arrive on the connection. The usual cause is a
-// connection pooler in transaction mode. The processor continues to poll. Use a database handle
-// that connects to the server directly.
+// ErrNoNotifications means that the connection is not receiving notifications, usually because of a
+// connection pooler in transaction mode. The processor falls back to polling. To fix it, use a
+// database handle that connects directly to the server.
 var ErrNoNotifications error = noNotifications{}
 
 type noNotifications struct{}
@@ -55,9 +55,9 @@ type Listener struct{ pool *sql.DB }
 
 var _ outbox.Listener = (*Listener)(nil)
 
-// New returns a Listener that uses the connection pool of db. The pool must have pgx connections,
-// like those of gorm.io/driver/postgres. Listen holds one of them, so New refuses a pool with a
-// maximum of one connection. New does not connect.
+// New returns a Listener that uses db's connection pool, without connecting. The pool must use pgx,
+// as gorm.io/driver/postgres does. Listen holds one connection, so New rejects a pool that is
+// limited to one.
 func New(db *gorm.DB) (*Listener, error) {
 	if db == nil || db.Config == nil {
 		return nil, errors.New("pgwake: the handle is nil")

@@ -18,14 +18,14 @@ const (
 // overflow in the arithmetic.
 const maxDelay = 365 * 24 * time.Hour
 
-// Backoff computes the wait between the attempts of a record. The wait grows exponentially up to a
-// maximum. Jitter keeps messages that failed together from being retried together. The zero value
-// waits 30 s, 1 min, 2 min and so on up to 6 h, each ± 20 %.
+// Backoff computes the delay between attempts. The delay grows exponentially up to a maximum, and
+// jitter keeps messages that failed together from being retried together. The zero value waits 30
+// seconds, 1 minute, 2 minutes and so on up to 6 hours, each ±20%.
 type Backoff struct {
-	Base   time.Duration // wait after the first failure; zero: 30 s
-	Max    time.Duration // longest wait, before jitter; zero: 6 h
-	Factor float64       // growth per attempt, at least 1; zero: 2
-	Jitter float64       // largest random change, as a share of the wait, at most 1; zero: 0.2
+	Base   time.Duration // delay after the first failure; defaults to 30 seconds
+	Max    time.Duration // longest delay, before jitter; defaults to 6 hours
+	Factor float64       // multiplier per attempt, at least 1; defaults to 2
+	Jitter float64       // maximum random variation as a fraction, at most 1; defaults to 0.2
 }
 
 // WithDefaults returns b with its zero fields set to their defaults.
@@ -45,8 +45,8 @@ func (b Backoff) WithDefaults() Backoff {
 	return b
 }
 
-// Validate reports all problems of b in one error, or returns nil. It checks zero fields by their
-// defaults.
+// Validate returns one error that lists every problem with b, or nil. Zero fields are checked as
+// their defaults.
 func (b Backoff) Validate() error {
 	var found problems
 	b = b.WithDefaults()
@@ -60,10 +60,10 @@ func (b Backoff) Validate() error {
 	return errors.Join(found...)
 }
 
-// Delay returns how long to wait after the given attempt has failed. Attempts count from 0. The
-// wait is min(Max, Base × Factor^attempt), changed by up to ± Jitter. random in [0, 1) selects the
-// value in that range: 0 is the shortest wait and 0.5 the middle. The result is above zero for
-// every attempt, including the largest int. A negative attempt counts as 0. b must have passed
+// Delay returns how long to wait after the given attempt fails. Attempts count from 0, and a
+// negative attempt is treated as 0. The delay is min(Max, Base × Factor^attempt), varied by up to
+// ±Jitter. random, in [0, 1), picks a value in that range: 0 gives the shortest delay and 0.5 the
+// midpoint. The result is positive for every attempt, including the largest int. b must pass
 // [Backoff.Validate].
 func (b Backoff) Delay(attempt int, random float64) time.Duration {
 	b = b.WithDefaults()
@@ -73,9 +73,9 @@ func (b Backoff) Delay(attempt int, random float64) time.Duration {
 	return max(time.Duration(wait), 1)
 }
 
-// Span returns the time from the first to the last of the given number of attempts, without jitter
-// and without the duration of the attempts. This is the longest outage that a message survives. It
-// is 0 for fewer than two attempts. b must have passed [Backoff.Validate].
+// Span returns the time from the first to the last of the given number of attempts, ignoring jitter
+// and the duration of the attempts. This is the longest outage that a message survives. It is 0 for
+// fewer than two attempts. b must pass [Backoff.Validate].
 func (b Backoff) Span(attempts int) time.Duration {
 	b = b.WithDefaults()
 	waits := float64(max(attempts, 1) - 1)

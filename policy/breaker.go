@@ -12,28 +12,28 @@ const (
 )
 
 // Breaker is a circuit breaker. It stops delivery to a provider that is down, so that an outage
-// neither uses up the attempts of messages nor occupies senders.
+// neither uses up attempts nor ties up senders. The zero value disables it.
 //
-// The breaker opens after a number of consecutive failures, counted over all processes. Nothing is
-// then attempted for the Cooldown. After that, one message is tried as a probe. If the provider
-// still fails, the attempt is not counted and the next wait is twice as long, up to MaxCooldown. If
-// the provider answers, the breaker closes and the other messages follow.
+// The breaker opens after a number of consecutive failures, counted across all processes. Nothing
+// is attempted during the Cooldown. One message is then sent as a probe. If the provider is still
+// failing, the attempt is not counted and the cooldown doubles, up to MaxCooldown. If the provider
+// responds, the breaker closes and delivery resumes.
 //
-// A message that always fails this way and is alone in its topic looks like an outage. It is
-// retried until it is accepted, expires or is cancelled. Its attempts count again as soon as the
-// provider has accepted another message.
+// A message that always fails this way looks like an outage if it is the only one in its topic. It
+// is retried until it is accepted, expires or is cancelled. Its attempts count again as soon as the
+// provider accepts another message.
 //
-// Only failures of the categories network, timeout, credentials and billing count; see
-// [Category.Provider]. Refused messages never open it; see [Refusals]. The zero value is no
-// breaker.
+// Only failures in the categories network, timeout, credentials and billing count; see
+// [Category.Provider]. Rejected messages never open the breaker; see [Refusals].
 type Breaker struct {
-	// Failures is the number of consecutive failures that open the breaker, 1 to 1000. Zero: no
-	// breaker.
+	// Failures is the number of consecutive failures that opens the breaker, from 1 to 1000. Zero
+	// disables the breaker.
 	Failures int
-	// Cooldown is the first wait, 1 s to 24 h. Zero: 30 s.
+	// Cooldown is how long the breaker stays open at first, from 1 second to 24 hours. Defaults to
+	// 30 seconds.
 	Cooldown time.Duration
-	// MaxCooldown is the longest wait, from the Cooldown to 24 h. Zero: 5 min, or the Cooldown if
-	// that is longer.
+	// MaxCooldown is the longest cooldown, from Cooldown to 24 hours. Defaults to 5 minutes or
+	// Cooldown, whichever is longer.
 	MaxCooldown time.Duration
 }
 
@@ -54,7 +54,7 @@ func (b Breaker) WithDefaults() Breaker {
 	return b
 }
 
-// Validate reports all problems of b in one error, or returns nil.
+// Validate returns one error that lists every problem with b, or nil.
 func (b Breaker) Validate() error {
 	var found problems
 	found.unless(b.Failures >= 0 && b.Failures <= maxFailures,
@@ -89,11 +89,11 @@ func spread(wait time.Duration, random float64) time.Duration {
 // maxRefusals is the length of a streak of refusals from which the account is suspected.
 const maxRefusals = 10
 
-// Refusals is a streak of permanent refusals with the same category and code. If an account or a
-// sender is at fault, providers refuse every message, often with the code for a bad recipient. From
-// the tenth refusal of a streak, the processor therefore retries refused messages with the normal
-// backoff. A streak never delays other messages, and ends when the provider accepts one. The zero
-// value is an empty streak.
+// Refusals tracks a streak of permanent rejections with the same category and code. When the
+// account or sender is at fault, providers reject every message, often with the code for a bad
+// recipient. From the tenth rejection in a streak, the processor therefore retries rejected
+// messages with the normal backoff. A streak never delays other messages, and ends when the
+// provider accepts a message. The zero value is an empty streak.
 type Refusals struct {
 	category   Category
 	code       string
@@ -101,10 +101,10 @@ type Refusals struct {
 	recipients map[string]bool
 }
 
-// Add adds the outcome of a refused message, and reports whether the streak has reached ten. A
-// refusal with another category or code starts a new streak. Each recipient counts once, and so
-// does each message without a recipient. Add ignores messages that may have been sent, and the
-// categories template, payload and suppressed, which say nothing about the account.
+// Add adds the outcome of a rejected message and reports whether the streak has reached ten. A
+// different category or code starts a new streak. Each recipient counts once, as does each message
+// without a recipient. Add ignores messages that may have been sent, and the categories template,
+// payload and suppressed, which say nothing about the account.
 func (r *Refusals) Add(o Outcome, recipient string) (all bool) {
 	if o.Unknown || o.Category == CategoryTemplate || o.Category == CategoryPayload ||
 		o.Category == CategorySuppressed {
@@ -120,9 +120,9 @@ func (r *Refusals) Add(o Outcome, recipient string) (all bool) {
 	return r.count >= maxRefusals
 }
 
-// Spare returns o as a pending outcome with an uncounted attempt, as after a fault of the account.
+// Spare returns o as a pending outcome whose attempt is not counted, as after an account problem.
 //
-// Deprecated: The processor retries refused messages with the normal backoff; see [Refusals].
+// Deprecated: The processor retries rejected messages with the normal backoff; see [Refusals].
 func Spare(o Outcome, random float64) Outcome {
 	return Outcome{
 		Status: StatusPending, Delay: leastDelay(CategoryCredentials, random), Uncounted: true,
@@ -130,10 +130,10 @@ func Spare(o Outcome, random float64) Outcome {
 	}
 }
 
-// SpareProbe is like [Spare], but counts the attempt and waits at least for the backoff. After the
-// last attempt it returns o.
+// SpareProbe is like [Spare] but counts the attempt and waits at least for the backoff. After the
+// last attempt it returns o unchanged.
 //
-// Deprecated: The processor retries refused messages with the normal backoff; see [Refusals].
+// Deprecated: The processor retries rejected messages with the normal backoff; see [Refusals].
 func SpareProbe(o Outcome, attempt, maxAttempts int, b Backoff, random float64) Outcome {
 	if attempt >= maxAttempts {
 		return o

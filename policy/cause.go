@@ -21,19 +21,19 @@ const (
 	codeEOF      = "eof"
 )
 
-// FailureOf returns a [Failure] that describes err. If err contains a Failure, as found by
-// [AsFailure], FailureOf returns it. If there is none, or if it has an Err but no Code, FailureOf
-// derives the missing parts from the types of the errors in the tree, never from their texts:
+// FailureOf returns a [Failure] that describes err. If [AsFailure] finds a Failure in err,
+// FailureOf returns it. If there is none, or it has an Err but no Code, FailureOf derives the
+// missing fields from the types of the errors in the tree, never from their messages:
 //
-//   - An error with a method Code() string or SQLState() string provides the code, if that has at
-//     most 64 letters, digits and the signs _ - . : / and no space.
-//   - Errors of package net, system calls and io.EOF on a connection get the category network and
-//     the code connection_refused, connection_reset, unreachable, dns or eof. Timeouts get the
-//     category timeout.
-//   - For any other error, the code is the name of its type, such as "StockError". Exported names
-//     are preferred.
+//   - An error with a Code() string or SQLState() string method supplies the code, provided that it
+//     has at most 64 characters, all of them letters, digits or one of _ - . : /
+//   - Errors from package net, system call errors and io.EOF on a connection get the category
+//     network and the code connection_refused, connection_reset, unreachable, dns or eof. Timeouts
+//     get the category timeout.
+//   - For any other error, the code is its type name, such as "StockError". Exported names are
+//     preferred.
 //
-// The code is empty for errors made with errors.New and fmt.Errorf, because their types carry no
+// The code is empty for errors created by errors.New and fmt.Errorf, whose types carry no
 // information.
 func FailureOf(err error) Failure {
 	f, said := AsFailure(err)

@@ -5,7 +5,7 @@ import "time"
 // Class says whether a retry can help.
 type Class string
 
-// The classes. If the Class of a [Failure] is empty, the class of its category applies.
+// The classes. If a [Failure] has an empty Class, its category's class applies.
 const (
 	OK        Class = "ok"
 	Transient Class = "transient"
@@ -13,37 +13,37 @@ const (
 )
 
 // Category groups failures by what an operator has to do about them. Transports may define their
-// own categories. A category that is not listed here is transient, so that an unknown fault delays
-// a message but never drops it.
+// own categories. Any category not listed here is transient, so an unknown problem delays a message
+// but never drops it.
 type Category string
 
-// The predefined categories. The first two groups are transient, the third is permanent. The second
-// group is for faults of the sender's account: the provider refuses every message of the topic
-// until the account is fixed.
+// The predefined categories. The first two groups are transient and the third is permanent. The
+// second group covers problems with the sending account, where the provider refuses every message
+// on the topic until the account is fixed.
 const (
 	// CategoryNetwork means that the provider is unreachable, reset the connection or had a server
 	// error.
 	CategoryNetwork Category = "network"
-	// CategoryRateLimited means that the provider asks for fewer requests.
+	// CategoryRateLimited means that the provider is throttling requests.
 	CategoryRateLimited Category = "rate_limited"
 	// CategoryIdempotencyConflict means that the provider is still processing a request with the
 	// same key.
 	CategoryIdempotencyConflict Category = "idempotency_conflict"
-	// CategoryTimeout means that there was no answer in time. The processor sets it.
+	// CategoryTimeout means that no response arrived in time. The processor sets it.
 	CategoryTimeout Category = "timeout"
 	// CategoryPanic means that the transport panicked. The processor sets it.
 	CategoryPanic Category = "panic"
 	// CategoryUnknown means that the error does not reveal its cause.
 	CategoryUnknown Category = "unknown"
 
-	// CategoryCredentials means that the sender's key, account or permission is refused.
+	// CategoryCredentials means that the provider refused the API key, account or permissions.
 	CategoryCredentials Category = "credentials"
-	// CategoryBilling means that the account has to be paid first.
+	// CategoryBilling means that the account requires payment.
 	CategoryBilling Category = "billing"
 
-	// CategoryRejected means that the provider refuses the message.
+	// CategoryRejected means that the provider rejected the message.
 	CategoryRejected Category = "rejected"
-	// CategoryTemplate means that the template is unknown or does not fit its data.
+	// CategoryTemplate means that the template is unknown or does not match its data.
 	CategoryTemplate Category = "template"
 	// CategoryNumber means that the recipient does not exist or cannot receive messages.
 	CategoryNumber Category = "number"
@@ -55,15 +55,16 @@ const (
 	CategorySuppressed Category = "suppressed"
 )
 
-// CategoryDeferred marks a record that the application has deferred without an attempt. The code is
-// its reason.
+// CategoryDeferred marks a message that the application deferred without an attempt. The code is
+// the reason.
 const CategoryDeferred Category = "deferred"
 
-// CategoryOutcomeUnknown marks a record of an at-most-once topic that may or may not have been
-// delivered. A person has to decide what to do. The code says how the attempt ended.
+// CategoryOutcomeUnknown marks a message on an at-most-once topic that may or may not have been
+// delivered, for an operator to resolve. The code says how the attempt ended.
 const CategoryOutcomeUnknown Category = "outcome_unknown"
 
-// Categories of records that end without another attempt. Their code repeats the category.
+// Categories for records that are finalized without another attempt. The code is the same as the
+// category.
 const (
 	// CategoryLeaseExpired means that the last allowed attempt never reported an outcome.
 	CategoryLeaseExpired Category = "lease_expired"
@@ -96,7 +97,7 @@ func PermanentCategories() []Category {
 	}
 }
 
-// Class returns Permanent for the categories of [PermanentCategories] and Transient for all others.
+// Class returns Permanent for the [PermanentCategories] and Transient for all others.
 func (c Category) Class() Class {
 	switch c {
 	case CategoryRejected, CategoryTemplate, CategoryNumber, CategoryWindow, CategoryPayload,
@@ -107,17 +108,18 @@ func (c Category) Class() Class {
 	}
 }
 
-// Account reports whether the category is a fault of the sender's account: credentials or billing.
+// Account reports whether the category is a problem with the sending account: credentials or
+// billing.
 func (c Category) Account() bool { return c == CategoryCredentials || c == CategoryBilling }
 
-// Provider reports whether the category means that the provider fails for every message: network,
-// timeout, credentials or billing. These failures count for a [Breaker].
+// Provider reports whether the category means that the provider is failing for every message:
+// network, timeout, credentials or billing. These failures count toward a [Breaker].
 func (c Category) Provider() bool {
 	return c == CategoryNetwork || c == CategoryTimeout || c.Account()
 }
 
-// MinDelay returns the minimum wait before a retry: 60 s for an idempotency conflict and for a
-// fault of the account, zero for all other categories.
+// MinDelay returns the minimum delay before a retry: 60 seconds for an idempotency conflict or an
+// account problem, and zero otherwise.
 func (c Category) MinDelay() time.Duration {
 	switch {
 	case c == CategoryIdempotencyConflict:
@@ -134,41 +136,42 @@ type Scope string
 
 // The scopes of a [Failure].
 const (
-	ScopeTopic  Scope = ""       // all messages of the topic
-	ScopeTenant Scope = "tenant" // messages of this tenant, which has its own credentials
+	ScopeTopic  Scope = ""       // every message on the topic
+	ScopeTenant Scope = "tenant" // only this tenant, which has its own credentials
 )
 
-// Failure is the error with which a transport reports what went wrong. Return it by value or by
-// pointer, bare or wrapped. An error that contains no Failure is transient; [FailureOf] derives its
-// category and code.
+// Failure is the error that a transport returns to describe what went wrong. It can be returned by
+// value or by pointer, wrapped or not. An error that contains no Failure is transient, and
+// [FailureOf] derives its category and code.
 type Failure struct {
-	// Category is the kind of the failure. Empty: unknown.
+	// Category is the kind of failure. Defaults to unknown.
 	Category Category
-	// Code is the provider's own error code. It is cut to 64 characters when stored. Empty: derived
-	// from Err.
+	// Code is the provider's error code, truncated to 64 characters when stored. If empty, it is
+	// derived from Err.
 	Code string
-	// Class overrides the class of the category. Empty: the category's.
+	// Class, if set, overrides the category's class.
 	Class Class
-	// RetryAfter is the minimum wait that the provider asks for. Zero or less: none.
+	// RetryAfter, if positive, is the minimum delay that the provider requested.
 	RetryAfter time.Duration
-	// RetryAlone limits RetryAfter to this message, as for a limit per recipient. Other messages
-	// are not slowed down.
+	// RetryAlone applies RetryAfter to this message only, as for a per-recipient limit. Other
+	// messages are not slowed down.
 	RetryAlone bool
-	// Scope says which messages a RetryAfter or a fault of the provider affects. Empty: all of the
+	// Scope says which messages a RetryAfter or a provider failure affects. Defaults to the whole
 	// topic.
 	Scope Scope
 	// OutcomeUnknown means that the provider may have accepted the message, as after a timeout.
 	OutcomeUnknown bool
-	// Unattempted means that the provider was not called. The attempt of a transient failure is not
-	// counted. A permanent failure rejects the message, and is no part of a streak of [Refusals].
+	// Unattempted means that the provider was not called. If the failure is transient, the attempt
+	// is not counted. If it is permanent, the message is rejected but does not count toward a
+	// streak of [Refusals].
 	Unattempted bool
-	// Err is the cause, for the application's own logs. The outbox never logs it, and stores its
-	// text only through ProcessorConfig.ErrorText.
+	// Err is the underlying error, for the application's own logs. The outbox never logs it, and
+	// stores its message only through ProcessorConfig.ErrorText.
 	Err error
 }
 
-// Error returns only the category and the code, because the text of the cause may contain the
-// recipient or the payload. Use Unwrap to get the cause.
+// Error returns only the category and code, because the underlying error may contain the recipient
+// or payload. Use Unwrap to get that error.
 func (f Failure) Error() string {
 	text := "outbox: delivery failed: " + string(f.category())
 	if f.Code != "" {
@@ -177,7 +180,7 @@ func (f Failure) Error() string {
 	return text
 }
 
-// Unwrap returns the cause.
+// Unwrap returns f.Err.
 func (f Failure) Unwrap() error { return f.Err }
 
 func (f Failure) category() Category {
@@ -194,8 +197,8 @@ func (f Failure) class() Class {
 	return f.Class
 }
 
-// Classify returns the class of an error that a transport returned. nil is OK. A [Failure] anywhere
-// in the tree of err determines the class. Every other error is Transient.
+// Classify returns the class of a transport's error. A nil error is OK. A [Failure] anywhere in
+// err's tree determines the class. Any other error is Transient.
 func Classify(err error) Class {
 	if err == nil {
 		return OK

@@ -64,8 +64,8 @@ func as[T error](err error) (T, bool) {
 	return target, ok
 }
 
-// AsFailure returns the first [Failure] in the tree of err, whether it is a value or a pointer. If
-// there is none, it returns false and a Failure of category unknown with err as its cause.
+// AsFailure returns the first [Failure] in err's tree, whether it is a value or a pointer. If there
+// is none, it returns false and a Failure that has the category unknown and wraps err.
 func AsFailure(err error) (Failure, bool) {
 	found := Failure{Category: CategoryUnknown, Err: err}
 	said := false
@@ -87,9 +87,9 @@ func AsFailure(err error) (Failure, bool) {
 	return found, said
 }
 
-// TimedOut converts the error of an attempt whose context ended before its transport returned. The
-// result is usually a [Failure] of category timeout, because transports tend to report the end of
-// their context as a network error. TimedOut returns err unchanged if it is nil, a permanent
+// TimedOut converts the error of an attempt whose context was done before its transport returned.
+// The result is usually a [Failure] with the category timeout, because transports tend to report a
+// cancelled context as a network error. TimedOut returns err unchanged if it is nil, a permanent
 // failure, or a Failure that does not wrap context.DeadlineExceeded.
 func TimedOut(err error) error {
 	deadline := func(err error) bool {

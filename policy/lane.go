@@ -2,55 +2,55 @@ package policy
 
 import "time"
 
-// HoldReason says why a lane is held, so that none of its messages are claimed. A lane is a topic,
-// or a topic for one tenant.
+// HoldReason says why a lane is held, which stops its messages from being claimed. A lane is a
+// topic, or one tenant or message type within a topic.
 type HoldReason string
 
 // The reasons for a hold.
 const (
 	HoldPaused      HoldReason = "paused"       // an operator paused the lane
-	HoldRateLimited HoldReason = "rate_limited" // the provider asked for a wait
-	HoldBreakerOpen HoldReason = "breaker_open" // the provider failed too often in a row
+	HoldRateLimited HoldReason = "rate_limited" // the provider is throttling requests
+	HoldBreakerOpen HoldReason = "breaker_open" // the circuit breaker is open
 )
 
-// HoldRefused is the hold that workers of earlier versions set after a streak of refusals. It ends
-// after about a minute, with the next attempt.
+// HoldRefused is the hold that older workers set after a streak of rejections. It ends after about
+// a minute, with the next attempt.
 //
-// Deprecated: Refusals do not hold a lane; see [Refusals].
+// Deprecated: Rejections no longer hold a lane; see [Refusals].
 const HoldRefused HoldReason = "refused"
 
-// MaxHold is the longest time for which one answer of a provider can hold a lane.
+// MaxHold is the longest that a single provider response can hold a lane.
 const MaxHold = time.Hour
 
-// ProviderState is the state of a provider as seen by one attempt.
+// ProviderState is the provider's health as seen by one attempt.
 type ProviderState string
 
 // The provider states. The zero value means that the attempt reveals nothing about the provider:
 // the failure may be due to the message, its recipient or the transport.
 const (
-	ProviderWorks    ProviderState = "works"     // it answered, even if it refused this message
-	ProviderLimits   ProviderState = "limits"    // it asked for a wait
-	ProviderFails    ProviderState = "fails"     // it fails for every message
+	ProviderWorks    ProviderState = "works"     // it responded, even if it rejected this message
+	ProviderLimits   ProviderState = "limits"    // it is throttling requests
+	ProviderFails    ProviderState = "fails"     // it is failing for every message
 	ProviderNotAsked ProviderState = "not_asked" // the attempt did not reach it
 )
 
-// ProviderRefuses means that the provider refuses every message.
+// ProviderRefuses means that the provider rejects every message.
 //
 // Deprecated: [AnswerOf] never returns it, and it does not hold a lane; see [Refusals].
 const ProviderRefuses ProviderState = "refuses"
 
-// Answer is what one attempt reveals about the lane of its message.
+// Answer is what one attempt reveals about its message's lane.
 type Answer struct {
-	// Provider is the state of the provider.
+	// Provider is the provider's health.
 	Provider ProviderState
-	// Wait is how long to hold the lane if Provider is limits, and how long until the message is
-	// retried if it is not_asked.
+	// Wait is how long to hold the lane for ProviderLimits, or how long until the message is
+	// retried for ProviderNotAsked.
 	Wait time.Duration
-	// Scope says which lane is affected: that of the topic or that of the tenant.
+	// Scope says whether the topic's or the tenant's lane is affected.
 	Scope Scope
 }
 
-// AnswerOf returns what the error of a transport, or nil, reveals about the provider.
+// AnswerOf returns what a transport's error, which may be nil, reveals about the provider.
 func AnswerOf(err error) Answer {
 	if err == nil {
 		return Answer{Provider: ProviderWorks}
@@ -74,9 +74,9 @@ func AnswerOf(err error) Answer {
 	return a
 }
 
-// About returns what the answer means for the lane of the given scope. If the provider limits or
-// fails for one tenant, it still works for the topic. If it does so for the whole topic, the
-// answer reveals nothing about the tenant.
+// About returns what the answer means for the lane with the given scope. A provider that is
+// throttling or failing for one tenant still works for the topic. If it is throttling or failing
+// for the whole topic, the answer reveals nothing about the tenant.
 func (a Answer) About(s Scope) Answer {
 	switch {
 	case a.Scope == s || a.Provider == ProviderWorks || a.Provider == ProviderNotAsked ||
@@ -89,20 +89,20 @@ func (a Answer) About(s Scope) Answer {
 	}
 }
 
-// Lane is the state of a lane that results from the answers of its provider. The zero value is the
-// normal state: messages are delivered. A lane with a Reason is held for the time Left. After that,
-// one message is tried as a probe, and its outcome ends or renews the hold. The pause of an
-// operator is not part of this state.
+// Lane is the state of a lane that results from its provider's responses. The zero value is the
+// normal state, in which messages are delivered. A lane with a Reason is held for the duration
+// Left. One message is then sent as a probe, and its outcome lifts or renews the hold. An
+// operator's pause is not part of this state.
 type Lane struct {
-	Reason   HoldReason    // why it is held, other than a pause; empty: not held
-	Left     time.Duration // remaining time of the hold; zero or less: a probe may start
-	Failures int           // consecutive failures of the provider
-	Opened   int           // how often in a row the breaker has opened
+	Reason   HoldReason    // why it is held, other than a pause; empty if it is not
+	Left     time.Duration // time left on the hold; a probe may start once it is not positive
+	Failures int           // consecutive provider failures
+	Opened   int           // consecutive times that the breaker has opened
 }
 
-// Next returns the state of the lane after an attempt with the answer a. probe reports whether the
-// message was the probe after a hold. Only a probe ends a hold. Late answers, from attempts that
-// began before the hold, can only prolong it. random in [0, 1) varies the length of holds.
+// Next returns the lane's state after an attempt with answer a. probe reports whether the message
+// was the probe after a hold. Only a probe lifts a hold. Late answers, from attempts that began
+// before the hold, can only extend it. random, in [0, 1), adds jitter to the hold.
 func (l Lane) Next(a Answer, probe bool, b Breaker, random float64) Lane {
 	switch {
 	case a.Provider == ProviderNotAsked:

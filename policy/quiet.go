@@ -4,14 +4,13 @@ import "time"
 
 const day = 24 * time.Hour
 
-// QuietUntil returns when the quiet hours that contain now end, or the zero time if now is not in
-// quiet hours. The hours last from one time of day to another, each given as the time since
-// midnight; 24 h is midnight, too. If from is later than to, they span midnight. If both are equal,
-// there are none.
+// QuietUntil returns the end of the quiet hours that contain now, or the zero time if now is
+// outside them. from and to are times of day, given as durations since midnight; 24 hours also
+// means midnight. If from is after to, the period spans midnight. If they are equal, it is empty.
 //
-// The clocks in the time zone of now decide, also on days on which they change. If to is skipped,
-// the quiet hours end when the clocks are put forward. If a time of day occurs twice, it is quiet
-// both times.
+// Times are wall-clock times in now's location, including across daylight saving changes. If the
+// clocks skip to, the quiet hours end when they jump forward. A time of day that occurs twice is
+// quiet both times.
 func QuietUntil(now time.Time, from, to time.Duration) time.Time {
 	from = (from%day + day) % day
 	to = (to%day + day) % day

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Rate limits how many messages of a topic all processes together start to deliver. It is a token
-// bucket: tokens accrue at PerSecond, up to Burst, and each message takes one. The zero value is no
+// Rate limits how fast a topic's deliveries start across all processes. It is a token bucket:
+// tokens accrue at PerSecond up to Burst, and each message takes one. The zero value means no
 // limit.
 type Rate struct {
-	// PerSecond is the rate, 0.001 to 1,000,000. Zero: no limit.
+	// PerSecond is the rate, from 0.001 to 1,000,000. Zero means no limit.
 	PerSecond float64
-	// Burst is the number of messages that can start at once, 1 to 1,000,000. Zero: a tenth of
-	// PerSecond, at least 1.
+	// Burst is the number of messages that can start at once, from 1 to 1,000,000. Defaults to a
+	// tenth of PerSecond, and at least 1.
 	Burst int
 	// PerTenant applies the rate to each tenant separately.
 	PerTenant bool
@@ -34,7 +34,7 @@ func (r Rate) WithDefaults() Rate {
 	return r
 }
 
-// Validate reports all problems of r in one error, or returns nil.
+// Validate returns one error that lists every problem with r, or nil.
 func (r Rate) Validate() error {
 	if r == (Rate{}) {
 		return nil
@@ -47,8 +47,8 @@ func (r Rate) Validate() error {
 	return errors.Join(found...)
 }
 
-// Wait returns how long it takes until half of the burst is available, given the current number of
-// tokens. Asking for tokens earlier costs more statements, and asking later may lose tokens.
+// Wait returns the time until half the burst is available, given the current number of tokens.
+// Requesting tokens sooner costs more statements, and requesting them later may waste tokens.
 func (r Rate) Wait(tokens float64) time.Duration {
 	enough := math.Max(float64(r.WithDefaults().Burst)/2, 1)
 	seconds := math.Max(enough-tokens, 0) / r.PerSecond

@@ -10,12 +10,12 @@ import (
 // maxCode is the maximum length of a category or a code, in characters. Longer ones are cut.
 const maxCode = 64
 
-// Outcome is the result of an attempt for its record.
+// Outcome is what an attempt means for its record.
 type Outcome struct {
 	Status   Status        // sent, pending (to be retried), rejected or failed
-	Delay    time.Duration // pending: how long until the record is due again
+	Delay    time.Duration // if pending, how long until the record is due again
 	Category Category      // empty when sent
-	Code     string        // code of [FailureOf], cleaned and cut to 64 characters; may be empty
+	Code     string        // from [FailureOf], cleaned and truncated to 64 characters; may be empty
 
 	Unknown     bool // the provider may have accepted the message
 	Unattempted bool // the provider was not called; the attempt is not counted
@@ -26,21 +26,20 @@ type Outcome struct {
 // the message could be claimed and released in a tight loop.
 const unattemptedDelay = time.Second
 
-// Settle returns the outcome of an attempt that ended with err. Attempts count from 1. The record
+// Settle returns the outcome of an attempt that returned err. Attempts count from 1. The record
 // becomes:
 //
 //   - sent, if err is nil
 //   - rejected, after a permanent failure
 //   - failed, if this was the last attempt
-//   - pending otherwise, and due after the longest of the backoff, the RetryAfter of the provider
-//     and the minimum wait of the category
+//   - pending otherwise, due after the longest of the backoff, the provider's RetryAfter and the
+//     category's minimum delay
 //
-// After a fault of the account, the minimum wait is extended by a random share of up to a quarter,
-// because every message of the topic failed with it. If the provider was not called, the record is
-// pending again after RetryAfter, and after at least one second. If the provider asked for a wait
-// that holds the lane, the attempt is not counted, the record never becomes failed, and it is due
-// again within ten seconds after that wait, whatever the backoff is. random in [0, 1) is also
-// passed to [Backoff.Delay].
+// An account problem fails every message on the topic, so its minimum delay gets up to 25% jitter
+// added. If the provider was not called, the record is due again after RetryAfter or one second,
+// whichever is longer. If the provider requested a delay that holds the lane, the attempt is not
+// counted, the record never becomes failed, and it is due within ten seconds after that delay
+// regardless of the backoff. random, in [0, 1), is also passed to [Backoff.Delay].
 func Settle(err error, attempt, maxAttempts int, b Backoff, random float64) Outcome {
 	class := Classify(err)
 	if class == OK {
@@ -92,9 +91,9 @@ func leastDelay(c Category, random float64) time.Duration {
 	return least
 }
 
-// SettleAtMostOnce is like [Settle], for messages that must not be delivered twice, even at the
-// price of a loss. If the provider may have accepted the message, the record becomes failed with
-// the category outcome_unknown instead of being retried, and a person has to decide. An error that
+// SettleAtMostOnce is like [Settle], for messages that must not be delivered twice even if that
+// means losing one. If the provider may have accepted the message, the record is not retried but
+// marked failed with the category outcome_unknown, for an operator to resolve. An error that
 // contains no [Failure] counts as an unknown outcome.
 func SettleAtMostOnce(err error, attempt, maxAttempts int, b Backoff, random float64) Outcome {
 	out := Settle(err, attempt, maxAttempts, b, random)
@@ -112,8 +111,8 @@ func SettleAtMostOnce(err error, attempt, maxAttempts int, b Backoff, random flo
 }
 
 // SettleProbe applies settle, which is [Settle] or [SettleAtMostOnce], to the probe after a hold.
-// If the provider still fails, the attempt is not counted, so that an outage never exhausts the
-// attempts of a message, however long it lasts.
+// If the provider is still failing, the attempt is not counted, so an outage of any length never
+// exhausts a message's attempts.
 func SettleProbe(
 	settle func(error, int, int, Backoff, float64) Outcome,
 	err error, attempt, maxAttempts int, b Backoff, random float64,
@@ -130,8 +129,8 @@ func SettleProbe(
 }
 
 // Clean makes s safe for a text column and a terminal. It replaces invalid UTF-8 and control
-// characters with '?' and cuts s to limit characters. Codes and ids of providers are external
-// input, and a byte that the column cannot store must not prevent the recording of an outcome.
+// characters with '?' and truncates s to limit characters. Provider codes and IDs are untrusted
+// input, and a byte that the column cannot store must not prevent an outcome from being recorded.
 func Clean(s string, limit int) string {
 	// Cut first, so that a text of megabytes is not scanned.
 	if n := limit * utf8.UTFMax; len(s) > n {

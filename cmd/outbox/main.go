@@ -1,6 +1,6 @@
-// Command outbox manages the transactional outbox of an application. It creates the tables,
-// counts, lists and explains messages, and redrives, revises, cancels and purges them. It also
-// serves the dashboard. Run "outbox help" for the manual.
+// Command outbox manages an application's transactional outbox. It creates the tables; counts,
+// lists and explains messages; and redrives, revises, cancels and purges them. It also serves the
+// dashboard. Run "outbox help" for the manual.
 package main
 
 import (

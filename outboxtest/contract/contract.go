@@ -1,5 +1,5 @@
-// Package contract tests the whole outbox on a database. Use the engine, the driver and the GORM
-// configuration of production.
+// Package contract tests the whole outbox against a database. Run it with the engine, driver and
+// GORM configuration that you use in production.
 package contract
 
 import (
@@ -12,15 +12,15 @@ import (
 // waitLimit is the longest time that a check waits for an event.
 const waitLimit = 30 * time.Second
 
-// Run verifies the guarantees of the outbox in subtests of t.
+// Run verifies the outbox's guarantees in subtests of t.
 //
-// Each subtest calls open once. The function returns a handle on a new, empty database and closes
-// it with t.Cleanup. It does not install the plugin. The pool should allow about fifty connections.
-// An SQLite database must be a file with a busy timeout.
+// Each subtest calls open once. open must return a handle to a new, empty database without the
+// plugin installed, and close it with t.Cleanup. The pool should allow about fifty connections. An
+// SQLite database must be a file with a busy timeout.
 //
-// Do not run other tests that use an outbox at the same time: the subtests fail if a goroutine of
-// the outbox keeps running. They use portable SQL, and they change the times in the table instead
-// of waiting. Only tests of timeouts take that time.
+// Do not run other tests that use an outbox at the same time, because the subtests fail if an
+// outbox goroutine is left running. They use portable SQL and change timestamps in the table
+// instead of sleeping. Only the timeout tests wait in real time.
 func Run(t *testing.T, open func(t *testing.T) *gorm.DB) {
 	for _, part := range []struct {
 		name   string

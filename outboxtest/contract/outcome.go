@@ -77,7 +77,7 @@ func acceptances() []outcome {
 	}
 }
 
-// StockError is an error of an application. Its text is private.
+// StockError is a sample application error whose message is private.
 type StockError struct{}
 
 // Error implements error.

@@ -25,11 +25,11 @@ import (
 
 var opened atomic.Int64
 
-// Open returns a handle for an empty in-memory SQLite database with the plugins installed. Without
-// plugins, it installs outbox.Plugin{}. The database is deleted when the test ends.
+// Open returns an empty in-memory SQLite database with the plugins installed, or outbox.Plugin{} if
+// none are given. The database is deleted when the test ends.
 //
-// To test code that calls db.Use itself, pass it a database of [OpenEmpty]. With one of Open, its
-// db.Use would return gorm.ErrRegistered ("registered").
+// To test code that calls db.Use itself, use [OpenEmpty]. On a database from Open, that call would
+// return gorm.ErrRegistered ("registered").
 func Open(t testing.TB, plugins ...outbox.Plugin) *gorm.DB {
 	t.Helper()
 	db := OpenEmpty(t)
@@ -42,8 +42,8 @@ func Open(t testing.TB, plugins ...outbox.Plugin) *gorm.DB {
 	return db
 }
 
-// OpenEmpty returns a handle for an empty in-memory SQLite database without an outbox. The database
-// is deleted when the test ends.
+// OpenEmpty returns an empty in-memory SQLite database without an outbox. The database is deleted
+// when the test ends.
 func OpenEmpty(t testing.TB) *gorm.DB {
 	t.Helper()
 	dsn := fmt.Sprintf(

@@ -6,15 +6,15 @@
 //	})
 //	defer transport.Close()
 //
-// A message is sent when the broker has confirmed that a queue has it. RabbitMQ has no idempotency
-// key, so consumers recognise a repeated message by the property message-id.
+// A message counts as sent once the broker confirms that it reached a queue. RabbitMQ has no
+// idempotency keys, so consumers detect duplicates by the message-id property.
 //
-// A full queue with x-overflow=reject-publish refuses the message with code nack. The outbox tries
-// again after at least one minute. With the default exchange, the message is certainly not stored.
-// With any other exchange, the outcome is unknown: other queues may have stored the message and
-// will receive it again.
+// A full queue with x-overflow=reject-publish fails the attempt with the code nack, and the outbox
+// retries after at least one minute. With the default exchange, the message was definitely not
+// stored. With any other exchange, the outcome is unknown: other queues may have stored the message
+// and will receive it again.
 //
-// The package is a separate module, so the outbox itself does not depend on an AMQP client.
+// This package is a separate module, so the core does not depend on an AMQP client.
 package amqp
 
 import (
@@ -30,17 +30,17 @@ import (
 	client "github.com/rabbitmq/amqp091-go"
 )
 
-// HeaderTenant is the header with the tenant of a message. It is omitted if the tenant is empty.
-// The message id and the type are sent as the properties message-id and type.
+// HeaderTenant is the header that holds the message's tenant. It is omitted if the tenant is empty.
+// The message ID and type are sent as the message-id and type properties.
 const HeaderTenant = "outbox-tenant"
 
-// HeaderTopic is the header with the topic of a message in the outbox, whatever its routing key is.
+// HeaderTopic is the header that holds the message's outbox topic, regardless of its routing key.
 const HeaderTopic = "outbox-topic"
 
 // attributePrefix precedes the names of CloudEvents attributes in AMQP headers.
 const attributePrefix = "cloudEvents_"
 
-// DefaultChannels is the default of Config.Channels.
+// DefaultChannels is the default for Config.Channels.
 const DefaultChannels = 20
 
 const maxChannels = 1000
@@ -51,53 +51,53 @@ const maxShort = 255
 // reservedPrefix is the prefix of the broker's own queues.
 const reservedPrefix = "amq."
 
-// Unroutable says what happens to a message that the exchange routes to no queue.
+// Unroutable says what happens to a message that the exchange cannot route to any queue.
 type Unroutable string
 
 // The values of Config.Unroutable.
 const (
-	// Retry tries the message again, with code 312, until a queue wants it or no attempts are left.
-	// It suits commands, which must not get lost.
+	// Retry retries the message, with the code 312, until it can be routed or runs out of attempts.
+	// Use it for commands, which must not be lost.
 	Retry Unroutable = "retry"
-	// Drop counts the message as sent. It suits events, which may have no subscribers.
+	// Drop counts the message as sent. Use it for events, which may have no subscribers.
 	Drop Unroutable = "drop"
 )
 
-// Config configures a [Transport]. URL is required, and either Exchange or RoutingKey.
+// Config configures a [Transport]. URL and either Exchange or RoutingKey are required.
 type Config struct {
-	// URL is the address of the broker: amqp:// or amqps://, with user, password and virtual host.
+	// URL is the broker's amqp:// or amqps:// URL, including the user, password and virtual host.
 	URL string
-	// Token returns a valid access token, which replaces the password of the URL, as for OAuth 2.
-	// It is called for each connection, because tokens expire. After an error, messages wait as for
-	// a wrong password. Nil means the password of the URL.
+	// Token, if set, returns an access token to use instead of the URL's password, as for OAuth 2.
+	// It is called for each new connection, because tokens expire. An error is handled like a wrong
+	// password.
 	Token func(ctx context.Context) (string, error)
-	// TLS configures the client for amqps. Nil means the certificate authorities of the system.
+	// TLS configures the client for amqps. If nil, the system's root certificates are used.
 	TLS *tls.Config
-	// Exchange is the exchange that receives the messages. It must exist. Empty means the default
-	// exchange, whose routing keys are the names of queues. The predeclared exchanges amq.topic,
-	// amq.direct, amq.fanout and amq.headers are allowed. New refuses the internal exchanges of
-	// RabbitMQ, which start with amq.rabbitmq.
+	// Exchange is the exchange to publish to, which must exist. Empty means the default exchange,
+	// whose routing keys are queue names. The predeclared exchanges amq.topic, amq.direct,
+	// amq.fanout and amq.headers are allowed. New rejects RabbitMQ's internal exchanges, which
+	// start with amq.rabbitmq.
 	Exchange string
-	// RoutingKey returns the routing key of a message, at most 255 bytes. Nil means [RoutingKey].
+	// RoutingKey returns the routing key for a message, at most 255 bytes. Nil means [RoutingKey].
 	//
-	// Queues whose names start with amq. belong to the broker, which creates them for single
-	// clients and for replies. With the default exchange, such a routing key is refused
-	// permanently, with code bad_routing_key, before anything is sent.
+	// Queues whose names start with amq. belong to the broker, which creates them for individual
+	// clients and for replies. With the default exchange, such a routing key is rejected
+	// permanently, with the code bad_routing_key, before anything is sent.
 	RoutingKey func(d outbox.Delivery) string
-	// Unroutable says what happens to a message that no queue wants. While it is retried, the next
-	// messages of its ordering key wait. Empty means [Retry].
+	// Unroutable says what happens to a message that cannot be routed to any queue. While it is
+	// being retried, later messages with its ordering key wait. Defaults to [Retry].
 	Unroutable Unroutable
-	// Format encodes the message. Nil means wire.Payload. The attributes of wire.CloudEvents become
-	// headers with the prefix cloudEvents_. Brokers that also support AMQP 1.0 use the same prefix
-	// when they convert CloudEvents.
+	// Format encodes the message. Defaults to wire.Payload. The attributes of wire.CloudEvents
+	// become headers with the prefix cloudEvents_. Brokers that also support AMQP 1.0 use the same
+	// prefix when they convert CloudEvents.
 	Format wire.Format
-	// Channels is the largest number of messages in flight, from 1 to 1000. Further messages wait.
-	// Zero means 20. Use the value of the processor's Concurrency.
+	// Channels is the maximum number of messages in flight, from 1 to 1000. Further messages wait.
+	// Zero means 20. Set it to the processor's Concurrency.
 	Channels int
 }
 
-// RoutingKey returns the topic and the type of a message, joined by a dot. It returns only the
-// topic if the type is empty.
+// RoutingKey returns a message's topic and type, joined by a dot. It returns only the topic if the
+// type is empty.
 func RoutingKey(d outbox.Delivery) string {
 	if d.Type == "" {
 		return d.Topic
@@ -105,8 +105,8 @@ func RoutingKey(d outbox.Delivery) string {
 	return d.Topic + "." + d.Type
 }
 
-// Transport is an [outbox.Transport] that publishes to an AMQP broker. It opens its connection with
-// the first message and reopens it after a failure. Call [Transport.Close] at the end.
+// Transport is an [outbox.Transport] that publishes to an AMQP broker. It connects on the first
+// message and reconnects after a failure. Call [Transport.Close] when you are done with it.
 type Transport struct {
 	cfg    Config
 	closed atomic.Bool
@@ -118,7 +118,7 @@ type Transport struct {
 
 var _ outbox.Transport = (*Transport)(nil)
 
-// New validates cfg and returns a transport. It does not connect. The error wraps
+// New validates cfg and returns a transport. It does not connect. Any error wraps
 // outbox.ErrInvalid.
 func New(cfg Config) (*Transport, error) {
 	var problems []string
@@ -167,8 +167,8 @@ func New(cfg Config) (*Transport, error) {
 	return &Transport{cfg: cfg, dialing: make(chan struct{}, 1)}, nil
 }
 
-// Send publishes the message as persistent, and waits until the broker confirms it.
-// The external id is always empty because AMQP returns none.
+// Send publishes the message as persistent, and waits until the broker confirms it. The external ID
+// is always empty because AMQP returns none.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	results, err := t.SendBatch(ctx, []outbox.Delivery{d})
 	if err != nil {
@@ -234,8 +234,7 @@ func (t *Transport) job(d outbox.Delivery) (*job, error) {
 }
 
 // Close closes the connection and waits for its workers. It does not wait for messages in flight,
-// so call it after the processor's Run has returned. Send fails afterwards. The error is always
-// nil.
+// so call it after the processor's Run has returned. Send fails afterward. The error is always nil.
 func (t *Transport) Close() error {
 	t.closed.Store(true)
 	t.dialing <- struct{}{}

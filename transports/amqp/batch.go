@@ -11,13 +11,14 @@ import (
 // before it confirms the first.
 const perChannel = 100
 
-// SendBatch publishes several messages, and then waits for all confirmations together:
+// SendBatch publishes several messages, then waits for all their confirmations:
 //
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: 1000}, amqpTransport.SendBatch)
 //
-// Every 100 messages take one of Config.Channels. No message is published twice in one call. If the
-// broker closes a channel because it does not accept one message, all that it has not confirmed
-// have an unknown outcome. At their next attempt each is published alone, which finds the bad one.
+// It uses one of Config.Channels per 100 messages, and never publishes a message twice in one call.
+// If the broker closes a channel because of one bad message, every unconfirmed message on that
+// channel has an unknown outcome. On their next attempt they are published individually, which
+// isolates the bad one.
 func (t *Transport) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {

@@ -8,9 +8,9 @@ import (
 	client "github.com/rabbitmq/amqp091-go"
 )
 
-// Delivery returns a message of a [Transport] as its receiver needs it, with the payload as it was
-// sent. If an earlier release sent it without [HeaderTopic], the Topic is the routing key without
-// the type.
+// Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
+// the payload exactly as it was sent. If an earlier release sent it without [HeaderTopic], the
+// Topic is the routing key without the type.
 func Delivery(msg client.Delivery) outbox.Delivery {
 	headers := make(map[string]string, len(msg.Headers))
 	for name, value := range msg.Headers {

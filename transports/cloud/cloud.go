@@ -1,15 +1,15 @@
-// Package cloud has what the transports for the queues of cloud providers have in common. The
-// package amazon delivers to Amazon SQS and SNS, google to Google Pub/Sub, and azure to Azure
-// Service Bus. A program compiles only the client of the provider that it imports.
+// Package cloud holds what the cloud queue transports share. Package amazon delivers to Amazon SQS
+// and SNS, package google to Google Pub/Sub, and package azure to Azure Service Bus. A program
+// compiles only the client of the provider that it imports.
 //
-// All of them are one separate module, so the outbox itself does not depend on these clients.
+// Together they form a separate module, so the core does not depend on these clients.
 package cloud
 
-// Attributes of every message. A message also has the headers with which it was enqueued, and
-// content-type. Empty values are omitted, because Amazon refuses them.
+// Attributes set on every message, in addition to the message's own headers and content-type. Empty
+// values are omitted, because Amazon rejects them.
 const (
 	HeaderMessageID = "outbox-message-id" // consumers deduplicate on it
-	HeaderTopic     = "outbox-topic"      // the topic in the outbox
+	HeaderTopic     = "outbox-topic"      // the outbox topic
 	HeaderType      = "outbox-type"
 	HeaderTenant    = "outbox-tenant"
 )

@@ -14,25 +14,25 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// DefaultMaxAttachments is the default of Config.MaxAttachments, in bytes. Encoding adds a third,
-// and most servers refuse an e-mail of 25 MiB.
+// DefaultMaxAttachments is the default for Config.MaxAttachments, in bytes. Encoding adds a third,
+// and most servers reject an email of 25 MiB.
 const DefaultMaxAttachments = 15 << 20
 
 // Attachment is a file that is sent with a [Message]. Set either Content or Ref, which Config.Open
 // resolves. The content must be the same on every attempt. If a file can change, include a version
 // in its Ref.
 type Attachment struct {
-	// Name is the file name that the recipient sees. Folders are removed from it, and characters
-	// that are not allowed in file names are replaced. Empty means the last element of Ref.
+	// Name is the file name that the recipient sees. Directories are stripped and illegal
+	// characters are replaced. Defaults to the last element of Ref.
 	Name string
-	// Ref is the reference that is passed to Config.Open. Empty means that Content is the file. A
-	// Ref that contains payload data must not give access to the files of others. See [Open].
+	// Ref is the reference passed to Config.Open. If empty, Content is the file. A Ref built from
+	// payload data must not give access to other users' files; see [Open].
 	Ref string
 	// Content is the file itself, if it is small enough for the payload. It must be nil if Ref is
 	// set.
 	Content []byte
-	// ContentType is the media type, such as application/pdf. Empty means the type that Open
-	// returns, else the type for the extension of Name, else application/octet-stream.
+	// ContentType is the media type, such as application/pdf. If empty, it is the type that Open
+	// returns, then the type for Name's extension, then application/octet-stream.
 	ContentType string
 	// ContentID embeds the file in the HTML, which shows it with <img src="cid:ContentID">. It has
 	// up to 120 ASCII letters, digits and characters of -_.@+, and is unique within the message.
@@ -43,25 +43,24 @@ type Attachment struct {
 // File is an [Attachment] as a [Sender] receives it, with its content, a clean name and a media
 // type.
 type File struct {
-	Name        string // never empty; without folders and control characters
+	Name        string // never empty; without directories and control characters
 	ContentType string // never empty; includes the parameters
 	Content     []byte // may be empty, never nil
 	ContentID   string // if set, the file is embedded in the HTML, with disposition inline
 }
 
-// Open opens the content of an attachment. It also returns the media type, or "" if it is unknown.
-// Open is called for every attempt and must return when its context ends. ref may contain payload
-// data, so Open must validate it before using it as a path. [Files] returns an Open for a file
-// system.
+// Open opens an attachment's content and returns its media type, or "" if that is unknown. It is
+// called for every attempt and must return when its context is done. ref may contain payload data,
+// so Open must validate it before using it as a path. [Files] returns an Open for a file system.
 //
-// An error that wraps [fs.ErrNotExist] or [fs.ErrInvalid] is the permanent failure
-// payload/attachment_missing. An error that contains a [policy.Failure] is returned as it is. Every
-// other error is the transient failure network/attachment_open. The same applies to errors of the
-// reader.
+// An error that wraps [fs.ErrNotExist] or [fs.ErrInvalid] becomes the permanent failure
+// payload/attachment_missing. An error that contains a [policy.Failure] is returned unchanged. Any
+// other error becomes the transient failure network/attachment_open. The same rules apply to errors
+// from the reader.
 type Open func(ctx context.Context, ref string) (io.ReadCloser, string, error)
 
 // Files returns an [Open] for a file system, such as os.DirFS or an embed.FS. Each ref is a path in
-// it. A path that leaves the file system or names a folder is an [fs.ErrInvalid].
+// it. A path that leaves the file system or names a directory is an [fs.ErrInvalid].
 func Files(files fs.FS) Open {
 	return func(_ context.Context, ref string) (io.ReadCloser, string, error) {
 		invalid := &fs.PathError{Op: "open", Path: ref, Err: fs.ErrInvalid}

@@ -11,12 +11,12 @@ import (
 // maxBatch is the maximum number of e-mails in one call of a BatchSender.
 const maxBatch = 100
 
-// BatchSender is a [Sender] that can send several e-mails in one request. If Config.Sender is one,
+// BatchSender is a [Sender] that can send several emails in one request. If Config.Sender is one,
 // the transport uses it when more than one message is due; see [outbox.Batch].
 type BatchSender interface {
 	Sender
-	// SendBatch sends 2 to 100 e-mails without attachments, and returns one result for each, in the
-	// same order. An error is the result of every e-mail.
+	// SendBatch sends 2 to 100 emails without attachments and returns one result for each, in the
+	// same order. A returned error applies to every email.
 	SendBatch(ctx context.Context, es []Email) ([]outbox.BatchResult, error)
 }
 

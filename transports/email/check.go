@@ -10,8 +10,8 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// MaxSize is the maximum size of an e-mail in bytes, before encoding and without its attachments.
-// Most servers refuse 25 MiB, and encoding adds a third or more.
+// MaxSize is the maximum size of an email in bytes, before encoding and excluding attachments.
+// Encoding adds a third or more, and most servers reject 25 MiB.
 const MaxSize = 10 << 20
 
 // maxAddress is the maximum length of an address in bytes that the protocol allows.

@@ -1,4 +1,4 @@
-// Package email delivers messages as e-mails. It renders a message, validates the result and passes
+// Package email delivers messages as emails. It renders a message, validates the result and passes
 // it to a [Sender], which talks to a provider:
 //
 //	// order_confirmation.subject.txt, order_confirmation.html, …
@@ -10,24 +10,24 @@
 //
 // # Attachments
 //
-// Message.Attachments lists the attachments of a message. [Templates] fills it from a list beside
-// the templates. Config.Open opens their content, for example from a folder with [Files]. Small
-// files can travel in the payload instead. See [Attachment].
+// Message.Attachments lists a message's attachments. [Templates] fills it from a list stored next
+// to the templates. Config.Open loads their content, for example from a directory with [Files].
+// Small files can be embedded in the payload instead. See [Attachment].
 //
 // # Failures
 //
-// A fault of one message is a permanent failure and ends the message. A fault of the account or the
-// configuration, such as a refused password, an exhausted quota or an unverified domain, affects
-// every message. It is a transient failure with a wait of at least a minute, so delivery resumes
-// once the fault is fixed.
+// A problem with one message is a permanent failure, and the message is rejected. An account or
+// configuration problem, such as a wrong password, an exhausted quota or an unverified domain,
+// affects every message. It is a transient failure, retried after at least a minute, so delivery
+// resumes once the problem is fixed.
 //
 // # Senders
 //
-// Every message is an e-mail of its own, so a refused address affects only its own message.
-// Package email/resend sends through the HTTP API of Resend, and package email/smtp through any
-// mail server. The README of this package has the settings of common providers, and the handlers
-// for their delivery reports. [SenderFunc] adapts a function. [Fallback] uses a second provider
-// while the first is down.
+// Each message is a separate email, so a bad address affects only its own message. Package
+// email/resend sends through Resend's HTTP API, and package email/smtp through any mail server.
+// This package's README lists settings for common providers and the handlers for their delivery
+// reports. [SenderFunc] adapts a function. [Fallback] switches to a second provider while the first
+// is down.
 package email
 
 import (
@@ -49,9 +49,10 @@ type Config struct {
 	// From is the sender's mailbox: "Shop <orders@shop.example>" or only the address. Message.From
 	// overrides it.
 	From string
-	// Render renders the e-mail of a delivery. [Templates] returns one for a folder of templates.
+	// Render renders the email for a delivery. [Templates] returns one for a directory of
+	// templates.
 	Render Render
-	// Sender sends the e-mail through a provider.
+	// Sender sends the email through a provider.
 	Sender Sender
 	// Open opens the content of an attachment by its Ref. [Files] returns one for a file system. If
 	// Open is nil, attachments must carry their Content.
@@ -65,11 +66,10 @@ type Config struct {
 // operatorWait is the minimum wait before a retry when a person has to fix the configuration first.
 const operatorWait = time.Minute
 
-// Render renders the e-mail of a delivery. It is called for every attempt and should return the
-// same e-mail each time, because a provider refuses different content under the same idempotency
-// key. An error that contains a [policy.Failure] is returned as it is. An error after the end of
-// ctx is a transient timeout. Any other error, and a panic, is the permanent failure
-// template/render.
+// Render renders the email for a delivery. It is called for every attempt and should return the
+// same email each time, because providers reject different content under the same idempotency key.
+// An error that contains a [policy.Failure] is returned unchanged. An error after ctx is done is a
+// transient timeout. Any other error or a panic is the permanent failure template/render.
 type Render func(ctx context.Context, d outbox.Delivery) (Message, error)
 
 // New returns a transport. If cfg is invalid, it returns an [outbox.ErrInvalid] that lists every
@@ -79,7 +79,7 @@ type Render func(ctx context.Context, d outbox.Delivery) (Message, error)
 //
 //   - number/malformed_address: the recipient is not a mailbox.
 //   - template/empty_subject and template/empty_body: the subject or the body is missing.
-//   - template/invalid_utf8: a text is not valid UTF-8.
+//   - template/invalid_utf8: a string is not valid UTF-8.
 //   - template/header_injection: a header or an address contains a line break, a NUL or another
 //     control character.
 //   - template/header_name: the name of a header is invalid.

@@ -7,19 +7,20 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// Fallback returns a sender for two providers. It sends through first, and through second if first
-// has certainly not accepted the e-mail because of a fault of the provider or the account: it is
-// down, refuses the login, or its quota is used up. A refused or deferred recipient, and a limit
-// that ends within ten seconds, stay with first.
+// Fallback returns a sender that fails over between two providers. It sends through first, and
+// switches to second only if first definitely did not accept the email because of a provider or
+// account problem: an outage, a failed login or an exhausted quota. It does not switch for a
+// rejected or deferred recipient, or for a rate limit that ends within ten seconds.
 //
-// If the outcome is unknown, for example because the answer was lost, first may have accepted the
-// e-mail. This attempt and the later ones then use only first, which may recognise the repeat. If
-// the answer of second is lost, the e-mail may arrive twice, because the later attempts use first.
-// A server error (5xx) of Resend is such an unknown outcome. E-mails are sent one by one, even if
-// first is a [BatchSender].
+// If the outcome is unknown, for example because the response was lost or Resend returned a 5xx
+// status, first may have accepted the email. This attempt and all later ones then use only first,
+// which may be able to deduplicate. If the response from second is lost, the email may arrive
+// twice, because later attempts use first. Emails are sent one at a time, even if first is a
+// [BatchSender].
 //
-// If both fail, the result is the failure with the shorter wait, unless that of second is permanent
-// or its outcome unknown. If first or second is nil, Fallback returns nil, which [New] refuses.
+// If both fail, the result is the failure with the shorter delay, unless second's failure is
+// permanent or has an unknown outcome. If first or second is nil, Fallback returns nil, which [New]
+// rejects.
 func Fallback(first, second Sender) Sender {
 	if isNil(first) || isNil(second) {
 		return nil

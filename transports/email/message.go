@@ -6,41 +6,42 @@ import (
 	"time"
 )
 
-// Message is a rendered e-mail without its recipient. [Render] returns it.
+// Message is a rendered email without its recipient. [Render] returns it.
 type Message struct {
 	// Subject is a single line. Required.
 	Subject string
 	// HTML is the HTML body. At least one of HTML and Text is required. If both are set, the
-	// recipient's mail program chooses.
+	// recipient's mail client chooses.
 	HTML string
 	// Text is the plain text body.
 	Text string
 
-	// From is the sender's mailbox, for example that of a tenant. Empty means Config.From.
+	// From is the sender's mailbox, such as a tenant's. Empty means Config.From.
 	From string
 	// ReplyTo is the mailbox for replies. Empty means the sender's.
 	ReplyTo string
-	// Cc and Bcc are mailboxes that get a copy. Providers refuse more than about 50. Package
-	// email/smtp leaves out a copy whose address the server refuses. A later delivery report about
-	// a copy looks like one about the recipient. If either matters, enqueue a message for each.
+	// Cc and Bcc are mailboxes that receive a copy. Providers reject more than about 50. Package
+	// email/smtp skips a copy if the server rejects its address, and a delivery report for a copy
+	// is indistinguishable from one for the main recipient. If either matters, enqueue one message
+	// per recipient.
 	Cc, Bcc []string
-	// Headers are additional headers by name, such as List-Unsubscribe. Headers that the sender
-	// writes itself are refused.
+	// Headers are additional headers, such as List-Unsubscribe. Headers that the sender sets itself
+	// are rejected.
 	Headers map[string]string
 
 	// Attachments are the files to attach.
 	Attachments []Attachment
 }
 
-// Email is one e-mail to one recipient and those of its copies, as a [Sender] receives it. It is
-// validated: headers and addresses contain no line breaks, and addresses contain neither quotes nor
+// Email is one email to one recipient, plus any Cc and Bcc, as a [Sender] receives it. It has been
+// validated: headers and addresses contain no line breaks, and addresses contain no quotes or
 // spaces.
 type Email struct {
 	From    mail.Address      // the sender's mailbox
-	To      mail.Address      // the recipient, who decides on the outcome
+	To      mail.Address      // the main recipient, whose result determines the outcome
 	ReplyTo mail.Address      // Address is empty if replies go to From
 	Cc      []mail.Address    // recipients of copies; a Sender that cannot send them must fail
-	Bcc     []mail.Address    // the same, not shown in the e-mail
+	Bcc     []mail.Address    // like Cc, but not shown in the email
 	Subject string            // not empty
 	HTML    string            // if empty, Text is not
 	Text    string            // if empty, HTML is not
@@ -65,10 +66,10 @@ type Email struct {
 	UnknownSince time.Time
 }
 
-// Sender sends e-mails through a provider. Send must be safe for concurrent use and must return
-// when its context ends. It returns the provider's id of the e-mail, which may be empty. A nil
-// error means that the provider accepted the e-mail. A [policy.Failure] describes what went wrong
-// and whether a retry can help. Every other error is transient.
+// Sender sends emails through a provider. Send must be safe for concurrent use and must return when
+// its context is done. It returns the provider's ID of the email, which may be empty. A nil error
+// means that the provider accepted the email. A [policy.Failure] describes what went wrong and
+// whether a retry can help. Every other error is transient.
 //
 // [policy.Failure]: https://pkg.go.dev/github.com/gorm-outbox/outbox/policy#Failure
 type Sender interface {

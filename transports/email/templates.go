@@ -25,8 +25,8 @@ const (
 	listEnding    = ".attachments.txt"
 )
 
-// Templates returns a [Render] for a folder of templates. These files belong to the message type
-// order_confirmation:
+// Templates returns a [Render] for a directory of templates. For the message type
+// order_confirmation, it reads these files:
 //
 //	order_confirmation.subject.txt      one line, with text/template
 //	order_confirmation.html             with html/template, which escapes by context
@@ -38,18 +38,18 @@ const (
 // The list of attachments has one attachment per line: a reference for Config.Open and, after the
 // word "as", the name for the recipient. A line that begins with inline embeds the file in the
 // HTML, which shows it with <img src="cid:name">. After the word base64, the line contains the
-// encoded content itself instead of a reference, and needs a name. Each line is a template of its
-// own. Lines that render to nothing are skipped, as are comments, which begin with #:
+// encoded content itself instead of a reference, and needs a name. Each line is a separate
+// template. Lines that render to nothing are skipped, as are comments, which begin with #:
 //
 //	invoices/{{.id}}.pdf as Invoice {{.id}}.pdf
 //	{{if .gift}}terms/gift.pdf{{end}}
 //	inline images/logo.png
 //	base64 {{.ticket}} as ticket.png
 //
-// A file in a subfolder has the type subfolder/name. Files whose name begins with a dot are
-// skipped. For an embed.FS, pass the folder itself with fs.Sub.
+// A file in a subdirectory has the type subdirectory/name. Files whose name begins with a dot are
+// skipped. For an embed.FS, pass the directory itself with fs.Sub.
 //
-// The dot of a template is the payload. Fields have their JSON names, as in {{.name}}. Numbers are
+// In a template, dot is the payload. Fields have their JSON names, as in {{.name}}. Numbers are
 // printed in plain decimal digits, without an exponent. A field that is missing in the payload is
 // an error, even inside an if. For an optional field, write
 //
@@ -58,7 +58,8 @@ const (
 // Templates reads, parses and checks all files once. If files are invalid, it returns an
 // [outbox.ErrInvalid] that lists them. These failures are permanent: template/render for a template
 // that fails, and payload/decode for a payload that is not JSON. A type without templates fails
-// with template/unknown_template and is retried, because during a deploy a newer process has them.
+// with template/unknown_template and is retried, because during a deployment a newer process may
+// have them.
 func Templates(files fs.FS) (Render, error) {
 	if files == nil {
 		return nil, fmt.Errorf("%w: email: the templates' file system is nil", outbox.ErrInvalid)

@@ -10,12 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// SendBatch produces several messages and waits once until all in-sync replicas have them:
+// SendBatch produces several messages, then waits for all in-sync replicas to acknowledge them:
 //
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: 1000}, kafkaTransport.SendBatch)
 //
-// If a broker refuses a batch of records, SendBatch produces each of them again, alone, as Send
-// does. If ctx ends, only the messages without an acknowledgement have an unknown outcome.
+// If a broker rejects a record batch, SendBatch produces each of its records again individually, as
+// Send does. If ctx is done, only the unacknowledged messages have an unknown outcome.
 func (t *Transport) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {

@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Delivery returns a record of a [Transport] as its receiver needs it, with the payload as it was
-// sent. The OrderingKey is its key. If an earlier release sent it without [HeaderTopic], the Topic
-// is that of the record.
+// Delivery converts a record that a [Transport] produced into an outbox.Delivery for a consumer,
+// with the payload exactly as it was sent. OrderingKey is the record's key. If an earlier release
+// sent the record without [HeaderTopic], Topic is the Kafka topic.
 func Delivery(record *kgo.Record) outbox.Delivery {
 	headers := make(map[string]string, len(record.Headers))
 	for _, h := range record.Headers {

@@ -1,14 +1,14 @@
-// Package kafka delivers messages to Kafka. A message is sent when all in-sync replicas have
+// Package kafka delivers messages to Kafka. A message counts as sent once all in-sync replicas have
 // acknowledged it.
 //
 //	client, err := kgo.NewClient(kgo.SeedBrokers("127.0.0.1:9092"))
 //	transport, err := kafka.New(kafka.Config{Client: client})
 //
-// The idempotent producer of the client prevents duplicates within one attempt, but not between
-// attempts. Kafka has no idempotency key that would do so. Consumers recognise a repeated message
-// by the header outbox-message-id.
+// The client's idempotent producer prevents duplicates within an attempt, but Kafka has no
+// idempotency key to prevent them across attempts. Consumers detect duplicates by the
+// outbox-message-id header.
 //
-// The package is a separate module, so the outbox itself does not depend on a Kafka client.
+// This package is a separate module, so the core does not depend on a Kafka client.
 package kafka
 
 import (
@@ -24,11 +24,11 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// Headers of every record. A record also has the headers of the message, content-type and, in
-// binary mode, the CloudEvents attributes. Type and tenant are omitted if they are empty.
+// Headers set on every record, in addition to the message's own headers, content-type and, in
+// binary mode, the CloudEvents attributes. Type and tenant are omitted if empty.
 const (
 	HeaderMessageID = "outbox-message-id" // consumers deduplicate on it
-	HeaderTopic     = "outbox-topic"      // the topic in the outbox, whatever it is in Kafka
+	HeaderTopic     = "outbox-topic"      // the outbox topic, regardless of the Kafka topic
 	HeaderType      = "outbox-type"
 	HeaderTenant    = "outbox-tenant"
 )
@@ -39,24 +39,24 @@ const attributePrefix = "ce_"
 // Config configures a [Transport]. Only Client is required.
 type Config struct {
 	// Client produces the records. The application owns it and closes it. It must require
-	// acknowledgements from all in-sync replicas, be idempotent, flush automatically and use no
+	// acknowledgments from all in-sync replicas, be idempotent, flush automatically and use no
 	// transactions. These are the defaults of kgo.NewClient.
 	//
 	// Send does not wait for the client's kgo.ProducerLinger, except for the first record to a
 	// topic that the client does not know yet.
 	Client *kgo.Client
-	// Topic returns the Kafka topic of a message. Nil means the topic of the message.
+	// Topic returns the Kafka topic for a message. Defaults to the message's topic.
 	//
-	// Topics that start with __ are internal to Kafka, such as __consumer_offsets. They are refused
-	// permanently, with code bad_topic, before anything is sent. Only the access control of Kafka
-	// protects the topics of other software, such as _schemas.
+	// Topics that start with __, such as __consumer_offsets, are internal to Kafka. They are
+	// rejected permanently, with the code bad_topic, before anything is sent. Topics that belong to
+	// other software, such as _schemas, are protected only by Kafka's ACLs.
 	Topic func(d outbox.Delivery) string
-	// Key returns the key of the record. Records with the same key go to the same partition, in the
-	// order in which they are sent. Nil means the ordering key of the message, which keeps its
-	// order in Kafka; without one, the tenant, or no key if the message has no tenant.
+	// Key returns the record key. Records with the same key go to the same partition, in the order
+	// in which they are sent. Defaults to the message's ordering key, which preserves its order in
+	// Kafka, and otherwise to the tenant. A message with neither has no key.
 	Key func(d outbox.Delivery) []byte
-	// Format encodes the message. Nil means wire.Payload. The attributes of wire.CloudEvents become
-	// headers with the prefix ce_.
+	// Format encodes the message. Defaults to wire.Payload. The attributes of wire.CloudEvents
+	// become headers with the prefix ce_.
 	Format wire.Format
 }
 
@@ -71,7 +71,8 @@ type Transport struct {
 
 var _ outbox.Transport = (*Transport)(nil)
 
-// New validates cfg and returns a transport. It sends nothing. The error wraps outbox.ErrInvalid.
+// New validates cfg and returns a transport. It makes no network calls. Any error wraps
+// outbox.ErrInvalid.
 func New(cfg Config) (*Transport, error) {
 	if cfg.Topic == nil {
 		cfg.Topic = func(d outbox.Delivery) string { return d.Topic }
@@ -121,16 +122,16 @@ func partitionKey(d outbox.Delivery) []byte {
 	}
 }
 
-// Send produces the message and waits until all in-sync replicas have it. The external id is
-// partition:offset.
+// Send produces the message and waits for all in-sync replicas to acknowledge it. The external ID
+// is partition:offset.
 //
-// A broker refuses a whole batch if one of its records is too large or invalid. Send then produces
-// each record of the batch again, alone, so that only the bad one fails. The batch may still
-// contain records that the application itself or another Transport produces with the same client to
-// the same topic.
+// A broker rejects a whole batch if one of its records is too large or invalid. Send then produces
+// each record of the batch again individually, so that only the bad one fails. The batch may still
+// include records that the application or another Transport produces to the same topic with the
+// same client.
 //
-// If ctx ends, Send returns and the outcome is unknown. The client cannot cancel a record in flight
-// and may still produce it.
+// If ctx is done, Send returns and the outcome is unknown, because the client cannot cancel an
+// in-flight record and may still produce it.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	if err := ctx.Err(); err != nil {
 		return "", err

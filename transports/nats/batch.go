@@ -25,7 +25,7 @@ func batchPublisher(js jetstream.JetStream) func() (jetstream.JetStream, error) 
 	})
 }
 
-// SendBatch publishes several messages, and then waits for all acknowledgements together:
+// SendBatch publishes several messages, and then waits for all acknowledgments together:
 //
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: 1000}, natsTransport.SendBatch)
 func (t *Transport) SendBatch(

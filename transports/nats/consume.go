@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Delivery returns a message of a [Transport] as its receiver needs it, with the payload as it was
-// sent. If an earlier release sent it without [HeaderTopic], the Topic is the subject without the
-// type.
+// Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
+// the payload exactly as it was sent. If an earlier release sent it without [HeaderTopic], the
+// Topic is the subject without the type.
 func Delivery(msg jetstream.Msg) outbox.Delivery {
 	header := msg.Headers()
 	d := outbox.Delivery{
@@ -33,20 +33,21 @@ func Delivery(msg jetstream.Msg) outbox.Delivery {
 	return d
 }
 
-// Consume passes a message to handler, which is usually an [outbox.Mux], and answers the server:
+// Consume passes a message to handler, which is usually an [outbox.Mux], and reports the result to
+// the server:
 //
-//   - Without an error, it acknowledges the message.
-//   - After a permanent [policy.Failure], such as an unknown type or a payload that does not
-//     decode, it terminates the message, so that the server never sends it again.
-//   - After any other error, the server sends the message again, after the delays that b sets.
-//     Zero: 30 s, doubling up to 6 h.
+//   - On success, it acknowledges the message.
+//   - After a permanent [policy.Failure], such as an unknown type or an undecodable payload, it
+//     terminates the message, so the server never redelivers it.
+//   - After any other error, the server redelivers the message with the backoff b, whose zero value
+//     is 30 seconds, doubling up to 6 hours.
 //
-// It returns the error of handler, for the log, or else that of the answer. If the answer is lost,
-// the server sends the message again, so handlers must recognise it, as MessageType.Consume does.
-// Set the AckWait of the consumer to more than the handler takes.
+// It returns the handler's error, for logging, or else the error from the acknowledgment. If the
+// acknowledgment is lost, the server redelivers the message, so handlers must deduplicate, as
+// MessageType.Consume does. Set the consumer's AckWait longer than the handler takes.
 //
-// The server sends later messages while one waits for its retry. To keep the order of ordering
-// keys, set the MaxAckPending of the consumer to 1.
+// The server delivers later messages while one is waiting for a retry. To preserve ordering, set
+// the consumer's MaxAckPending to 1.
 func Consume(
 	ctx context.Context, msg jetstream.Msg, handler outbox.Transport, b policy.Backoff,
 ) error {

@@ -1,24 +1,23 @@
-// Package nats delivers messages to NATS JetStream. A message is sent when the server has
-// acknowledged it.
+// Package nats delivers messages to NATS JetStream. A message counts as sent once the server
+// acknowledges it.
 //
 //	js, err := jetstream.New(conn)
 //	transport, err := nats.New(nats.Config{JetStream: js})
 //
-// The provider key is sent as Nats-Msg-Id. The server drops a repeated message that arrives within
-// the Duplicates window of the stream. The default window is two minutes. Make it longer than all
-// attempts of a message may take. After the window, consumers recognise a repeated message by the
-// header outbox-message-id. If another message in the stream has the id, the server drops this one.
-// That is a failure with code duplicate, and the outbox tries again. Only messages that commit
-// be76d6c of the outbox has stored with an idempotency key can share an id.
+// The provider key is sent as Nats-Msg-Id, so the server drops duplicates that arrive within the
+// stream's Duplicates window. The default window is two minutes; make it long enough to cover all
+// of a message's attempts. Beyond the window, consumers detect duplicates by the outbox-message-id
+// header. If a different message in the stream has the same Nats-Msg-Id, the server drops the new
+// one, and the attempt fails with the code duplicate and is retried. This can happen only to some
+// messages enqueued by an earlier version; see docs/upgrading.md.
 //
-// A message cannot send a command to the server. Config.Subject lists the subjects that are
-// refused. A header whose name starts with Nats- is refused with code bad_header.
+// A message cannot be used to send commands to the server. Config.Subject lists the subjects that
+// are rejected. A header whose name starts with Nats- is rejected with the code bad_header.
 //
 // A full stream (with DiscardNew), account or server refuses a message without storing it. The
-// outbox tries again after at least one minute. The code of the failure is the error code of the
-// server.
+// outbox retries after at least one minute, and the failure's code is the server's error code.
 //
-// The package is a separate module, so the outbox itself does not depend on the NATS client.
+// This package is a separate module, so the core does not depend on the NATS client.
 package nats
 
 import (
@@ -34,35 +33,36 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Headers of every message. A message also has the headers with which it was enqueued, Content-Type
-// and Nats-Msg-Id. Type and tenant are omitted if they are empty.
+// Headers set on every message, in addition to the message's own headers, Content-Type and
+// Nats-Msg-Id. Type and tenant are omitted if empty.
 const (
 	HeaderMessageID = "outbox-message-id" // consumers deduplicate on it
-	HeaderTopic     = "outbox-topic"      // the topic in the outbox, whatever the subject is
+	HeaderTopic     = "outbox-topic"      // the outbox topic, regardless of the subject
 	HeaderType      = "outbox-type"
 	HeaderTenant    = "outbox-tenant"
 )
 
 // Config configures a [Transport]. Only JetStream is required.
 type Config struct {
-	// JetStream publishes the messages. The app opens and closes its connection. Set
-	// MaxReconnects(-1) so that the connection never stops reconnecting.
+	// JetStream publishes the messages. The application opens and closes its connection. Set
+	// MaxReconnects(-1) so that the client never stops reconnecting.
 	JetStream jetstream.JetStream
-	// Subject returns the subject of a message. A stream must listen on it. Nil means [Subject].
+	// Subject returns the subject for a message, which a stream must be listening on. Defaults to
+	// [Subject].
 	//
-	// A bad subject is refused permanently, with code bad_subject, before anything is sent. A
-	// subject is bad if it has an empty token, a wildcard or white space, or if it belongs to the
-	// server and its clients. These are the subjects that start with $ or _INBOX, those with the
-	// first token _R_ or _GR_, and those below the API prefix of JetStream or the inbox prefix of
-	// its connection.
+	// An invalid subject is rejected permanently, with the code bad_subject, before anything is
+	// sent. A subject is invalid if it has an empty token, a wildcard or whitespace, or if it is
+	// reserved for the server and its clients. Reserved subjects start with $ or _INBOX, have _R_
+	// or _GR_ as their first token, or fall under the JetStream API prefix or the connection's
+	// inbox prefix.
 	Subject func(d outbox.Delivery) string
-	// Format encodes the message. Nil means wire.Payload. For CloudEvents use
+	// Format encodes the message. Defaults to wire.Payload. For CloudEvents use
 	// wire.StructuredCloudEvents, because NATS defines no binary mode.
 	Format wire.Format
 }
 
-// Subject returns the topic and the type of a message, joined by a dot. It returns only the topic
-// if the type is empty.
+// Subject returns a message's topic and type, joined by a dot. It returns only the topic if the
+// type is empty.
 func Subject(d outbox.Delivery) string {
 	if d.Type == "" {
 		return d.Topic
@@ -80,7 +80,8 @@ type Transport struct {
 
 var _ outbox.Transport = (*Transport)(nil)
 
-// New validates cfg and returns a transport. It sends nothing. The error wraps outbox.ErrInvalid.
+// New validates cfg and returns a transport. It makes no network calls. Any error wraps
+// outbox.ErrInvalid.
 func New(cfg Config) (*Transport, error) {
 	if cfg.Subject == nil {
 		cfg.Subject = Subject
@@ -108,8 +109,8 @@ func New(cfg Config) (*Transport, error) {
 	}, nil
 }
 
-// Send publishes the message and waits until the server acknowledges that the stream has it. The
-// external id is stream:sequence.
+// Send publishes the message and waits for the stream to acknowledge it. The external ID is
+// stream:sequence.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	if err := ctx.Err(); err != nil {
 		return "", err

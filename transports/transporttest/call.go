@@ -10,7 +10,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 )
 
-// Prompt is how long a call may take to return after its context has ended. The processor abandons
+// Prompt is how long a call may take to return after its context is done. The processor abandons
 // the call soon after that.
 const Prompt = 100 * time.Millisecond
 

@@ -10,19 +10,19 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// BatchFaults makes a double fail in the middle of the next batch. Each fault gets the third of
-// five messages before they are sent, and may change it. Leave a fault nil if the protocol does not
-// allow it.
+// BatchFaults makes a test double fail in the middle of the next batch. Each fault receives the
+// third of five messages before they are sent, and may modify it. Leave a fault nil if the protocol
+// cannot produce it.
 type BatchFaults struct {
 	// Copies returns how many times the provider has stored a message. Required.
 	Copies func(d outbox.Delivery) int
 	// Disconnect makes the double store messages and close the connection instead of responding.
 	Disconnect func(d *outbox.Delivery)
-	// Truncate makes the double store messages and break off in the middle of its response.
+	// Truncate makes the double store the messages and cut off its response partway.
 	Truncate func(d *outbox.Delivery)
-	// Stall makes the double acknowledge all messages except d, for which it does not respond.
+	// Stall makes the double acknowledge every message except d, for which it never responds.
 	Stall func(d *outbox.Delivery)
-	// Refuse makes the double refuse d permanently, and accept the others.
+	// Refuse makes the double reject d permanently and accept the rest.
 	Refuse func(d *outbox.Delivery)
 }
 

@@ -23,17 +23,17 @@ type Case struct {
 	// loopback if the protocol allows it. New stops both with t.Cleanup. The double accepts every
 	// message until told otherwise. Required.
 	New func(t *testing.T) (outbox.Transport, *Provider)
-	// Delivery is a delivery that the provider accepts. It needs at least MessageID and
-	// ProviderKey. Give it a recipient and payload texts that occur nowhere else, because Run
-	// searches errors for them. Required.
+	// Delivery is a delivery that the provider accepts, with at least MessageID and ProviderKey
+	// set. Use unique strings for the recipient and in the payload, because Run searches errors for
+	// them. Required.
 	Delivery outbox.Delivery
-	// Secrets are texts that no error may quote, such as API keys, passwords and signing secrets.
-	// The recipient and the texts of the payload are always included.
+	// Secrets are strings that must not appear in any error, such as API keys, passwords and
+	// signing secrets. The recipient and the strings in the payload are always included.
 	Secrets []string
 
-	NoID      bool // the provider returns no id for a message that it accepts
+	NoID      bool // the provider returns no ID for a message that it accepts
 	NoKey     bool // the protocol has no field for the provider key
-	NoRefusal bool // the provider never refuses permanently: Provider.Refuse is nil
+	NoRefusal bool // the provider never rejects permanently: Provider.Refuse is nil
 	NoHang    bool // the double cannot hang: Provider.Hang is nil
 }
 
@@ -44,7 +44,7 @@ type Case struct {
 type Provider struct {
 	// Accept makes the double accept every message.
 	Accept func()
-	// Refuse makes the double refuse every message permanently, for example as malformed.
+	// Refuse makes the double reject every message permanently, for example as malformed.
 	Refuse func()
 	// Fail makes the double fail temporarily, for example as a busy server or by closing
 	// connections.
@@ -53,9 +53,9 @@ type Provider struct {
 	// that it starts for a caller must end with the caller's connection or request. Otherwise it
 	// looks like a leak in the transport.
 	Hang func()
-	// Keys returns one entry for each attempt that reached the provider, in order and whatever its
-	// outcome. An entry is the key by which the provider recognises a repeat, or any text with
-	// Case.NoKey.
+	// Keys returns one entry for each attempt that reached the provider, in order and regardless of
+	// outcome. Each entry is the key that the provider deduplicates on, or any string if Case.NoKey
+	// is set.
 	Keys func() []string
 	// Batch causes faults in the middle of a batch. Set it if the transport is an outbox.Batch.
 	Batch *BatchFaults
@@ -63,24 +63,24 @@ type Provider struct {
 
 // Run checks a transport in these subtests of t:
 //
-//   - success: Send returns the provider's id and makes one request per call.
-//   - ended: If the context has already ended, Send returns at once and does not call the provider.
+//   - success: Send returns the provider's ID and makes one request per call.
+//   - ended: If the context is already done, Send returns immediately without calling the provider.
 //   - permanent and transient: A failure has the right class, a category and a code. Send succeeds
 //     again after a transient failure.
-//   - hang: Send returns within [Prompt] after its context ends, even if the provider does not
+//   - hang: Send returns within [Prompt] after its context is done, even if the provider does not
 //     respond. If the provider was reached, the outcome is unknown.
 //   - concurrent: Send supports many concurrent calls.
-//   - key: Every attempt at a message has the same key, on every worker. Every other message has
-//     another key.
-//   - batch: If the transport is an outbox.Batch, it sends several messages, and the same ones
-//     always have the same keys.
-//   - batch faults: After each of [BatchFaults], a message counts as sent only if the provider
-//     has it, and as unsent only if it has not. None arrives twice.
+//   - key: Every attempt at a message uses the same key, on every worker. Different messages use
+//     different keys.
+//   - batch: If the transport is an outbox.Batch, it sends several messages, and the same messages
+//     always use the same keys.
+//   - batch faults: After each of the [BatchFaults], a message counts as sent only if the provider
+//     has it, and as unsent only if it does not. No message arrives twice.
 //   - garbage: Send survives invalid deliveries.
-//   - goroutines: No goroutine is left after a call, nor after the end of the transport.
-//   - private: Neither an error nor its causes quote a secret, the recipient or the payload.
+//   - goroutines: No goroutine outlives a call or the transport.
+//   - private: No error in the chain contains a secret, the recipient or the payload.
 //
-// No other test may run at the same time, because Run counts goroutines.
+// Run counts goroutines, so no other test may run at the same time.
 func Run(t *testing.T, c Case) {
 	t.Helper()
 	if problem := c.problem(); problem != "" {

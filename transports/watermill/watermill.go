@@ -1,14 +1,14 @@
-// Package watermill delivers messages through any Watermill publisher, and so to every broker that
-// Watermill supports:
+// Package watermill delivers messages through any Watermill publisher, and therefore to any broker
+// that Watermill supports:
 //
 //	transport, err := watermill.New(watermill.Config{Publisher: publisher})
 //
 // The outbox marks a message as sent when Publish returns, so the publisher must wait for the
-// acknowledgement of the broker. Do not use an asynchronous publisher. watermill-kafka needs
-// RequiredAcks=WaitForAll, and watermill-amqp needs ConfirmDelivery. If the outbox has its own
-// transport for your broker, prefer it, because it classifies the errors of the broker.
+// broker's acknowledgment. Do not use an asynchronous publisher: watermill-kafka needs
+// RequiredAcks=WaitForAll, and watermill-amqp needs ConfirmDelivery. If the outbox has a native
+// transport for your broker, prefer it, because it classifies the broker's errors.
 //
-// The package is a separate module, so the outbox itself does not depend on Watermill.
+// This package is a separate module, so the core does not depend on Watermill.
 package watermill
 
 import (
@@ -25,10 +25,10 @@ import (
 	"github.com/gorm-outbox/outbox/transports/wire"
 )
 
-// Metadata of every message. It also contains the headers of the message, content-type and, in
-// binary mode, the CloudEvents attributes. Empty values are omitted, and so are values that an
-// attribute repeats, because some brokers allow few entries: Amazon SQS ten. The UUID of the
-// Watermill message is the message id as well.
+// Metadata keys set on every message. The metadata also includes the message's headers,
+// content-type and, in binary mode, the CloudEvents attributes. Empty values and values that
+// duplicate an attribute are omitted, because some brokers allow few entries (ten on Amazon SQS).
+// The Watermill message's UUID is also the message ID.
 const (
 	MetadataMessageID   = "outbox-message-id"   // consumers deduplicate on it
 	MetadataProviderKey = "outbox-provider-key" // for brokers with idempotency keys
@@ -41,34 +41,33 @@ const (
 // transport uses the one for Kafka.
 const attributePrefix = "ce_"
 
-// DefaultConcurrency is the default of Config.Concurrency.
+// DefaultConcurrency is the default for Config.Concurrency.
 const DefaultConcurrency = 20
 
 const maxConcurrency = 10000
 
 // Config configures a [Transport]. Only Publisher is required.
 type Config struct {
-	// Publisher publishes the messages. The app owns it and closes it after the processor has
-	// stopped.
+	// Publisher publishes the messages. The application owns it and closes it after the processor
+	// has stopped.
 	//
-	// If an error of Publish wraps a policy.Failure, the transport uses that failure. A wrapper
+	// If an error from Publish wraps a policy.Failure, the transport uses that failure. A wrapper
 	// around the publisher can therefore mark errors as permanent. Every other error is transient,
 	// with category network and code publish.
 	Publisher message.Publisher
-	// Topic returns the Watermill topic of a message. Nil means the topic of the message.
+	// Topic returns the Watermill topic for a message. Defaults to the message's topic.
 	//
-	// The publisher passes the topic to its broker, where some names are commands or internal. The
-	// transport therefore refuses some topics permanently, with code bad_topic, before it calls
-	// Publish: topics that start with $ or _INBOX (NATS, MQTT), __ (Kafka) or amq. (RabbitMQ), and
-	// topics with control characters. If the publisher derives another name from the topic, it must
-	// check that name itself.
+	// Some names are commands or reserved on the publisher's broker. The transport therefore
+	// rejects these topics permanently, with the code bad_topic, before calling Publish: topics
+	// that start with $ or _INBOX (NATS, MQTT), __ (Kafka) or amq. (RabbitMQ), and topics with
+	// control characters. If the publisher derives another name from the topic, it must validate
+	// that name itself.
 	Topic func(d outbox.Delivery) string
-	// Format encodes the message. Nil means wire.Payload. The attributes of wire.CloudEvents become
-	// metadata with the prefix ce_.
+	// Format encodes the message. Defaults to wire.Payload. The attributes of wire.CloudEvents
+	// become metadata with the prefix ce_.
 	Format wire.Format
-	// Concurrency is the largest number of simultaneous calls of Publish, from 1 to 10000. Calls
-	// that continue after the end of their attempt count as well. Zero means 20. Use the value of
-	// the processor's Concurrency.
+	// Concurrency is the maximum number of concurrent Publish calls, from 1 to 10000, including
+	// calls that outlive their attempt. Defaults to 20. Set it to the processor's Concurrency.
 	Concurrency int
 }
 
@@ -81,7 +80,8 @@ type Transport struct {
 
 var _ outbox.Transport = (*Transport)(nil)
 
-// New validates cfg and returns a transport. It sends nothing. The error wraps outbox.ErrInvalid.
+// New validates cfg and returns a transport. It makes no network calls. Any error wraps
+// outbox.ErrInvalid.
 func New(cfg Config) (*Transport, error) {
 	if cfg.Topic == nil {
 		cfg.Topic = func(d outbox.Delivery) string { return d.Topic }
@@ -109,10 +109,10 @@ func New(cfg Config) (*Transport, error) {
 	return &Transport{cfg: cfg, inside: make(chan struct{}, cfg.Concurrency)}, nil
 }
 
-// Send publishes the message. It waits until Publish returns or ctx ends, because many publishers
-// ignore the context of the message. If ctx ends first, the outcome is unknown: Publish continues
-// in its goroutine and may still publish the message. Until it returns, it counts against
-// Concurrency. The external id is always empty because Watermill returns none.
+// Send publishes the message. It waits until Publish returns or ctx is done, because many
+// publishers ignore the message's context. If ctx is done first, the outcome is unknown: Publish
+// continues in its goroutine and may still publish the message. Until it returns, it counts against
+// Concurrency. The external ID is always empty because Watermill returns none.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	if err := ctx.Err(); err != nil {
 		return "", err

@@ -1,15 +1,15 @@
-// Package webhook delivers messages to HTTPS endpoints, such as those of customers. It signs them
-// as Standard Webhooks (https://www.standardwebhooks.com). Each attempt is one POST to the URL in
-// the message's recipient.
+// Package webhook delivers messages to HTTPS endpoints, such as your customers', signed according
+// to Standard Webhooks (https://www.standardwebhooks.com). Each attempt is one POST to the URL in
+// the message's Recipient.
 //
 //	t, err := webhook.New(webhook.Config{Secrets: secretsOf})
 //	…
 //	outbox.ProcessorConfig{Transports: map[string]outbox.Transport{"webhook": t}}
 //
-// Delivery is at least once. The header webhook-id holds the message id. It is the same for every
-// attempt, so endpoints use it to recognise a repeated message. The header webhook-ordering-key
-// holds the ordering key of a message that has one, percent-encoded like the attributes of
-// CloudEvents. The signature does not cover it.
+// Delivery is at least once. The webhook-id header holds the message ID, which is the same on every
+// attempt, so endpoints can use it to detect duplicates. If the message has an ordering key, the
+// webhook-ordering-key header holds it, percent-encoded like a CloudEvents attribute. The signature
+// does not cover that header.
 //
 // # Responses
 //
@@ -24,57 +24,56 @@
 //	none                              network       transient   dns, connect, tls, no_answer
 //	none in time                      timeout       transient   timeout, canceled
 //
-// Standard Webhooks tries again after every status but 410. A load balancer responds with 403, 404
-// or 405 while the application behind it restarts, and a 401 usually means that a secret is being
-// rotated. A message that is too large or has the wrong type stays so.
+// Standard Webhooks retries every status except 410. A load balancer responds with 403, 404 or 405
+// while the application behind it restarts, and a 401 usually means that a secret is being rotated.
+// 413 and 415 are permanent here because a retry changes neither the size nor the content type.
 //
-// A transient response with Retry-After delays the message by that time, up to MaxRetryAfter. Other
-// messages are not delayed. A 429 or 503 without Retry-After delays the message until the quota is
-// available again, according to RateLimit, RateLimit-Reset or X-RateLimit-Reset. These headers are
-// ignored if some of the quota remains. The reset is a number of seconds, or a Unix time if it is
-// at least 1,000,000,000.
+// A transient response with Retry-After delays the message by that long, up to MaxRetryAfter. Other
+// messages are not delayed. A 429 or 503 without Retry-After delays the message until the quota
+// resets, according to RateLimit, RateLimit-Reset or X-RateLimit-Reset. These headers are ignored
+// if some quota remains. The reset value is a number of seconds, or a Unix time if it is at least
+// 1,000,000,000.
 //
-// # Messages that are not sent
+// # Failures before the request
 //
-// These failures are permanent and their category is rejected:
+// These failures are permanent, with the category rejected:
 //
-//   - bad_url: the recipient is not an absolute http or https URL, it contains a user or a
-//     password, or its host is an unusual spelling of an IP address
+//   - bad_url: the recipient is not an absolute http or https URL, contains a username or password,
+//     or has a host that is a nonstandard spelling of an IP address
 //   - scheme_not_allowed, port_not_allowed
-//   - body_too_large, bad_message_id, format_error, and the failures of the [wire.Format]
+//   - body_too_large, bad_message_id, format_error, and failures from the [wire.Format]
 //
-// The category of these is credentials:
+// These have the category credentials:
 //
-//   - no_secret, bad_secret, bad_header: transient, at least one minute apart
-//   - secrets_error, headers_error: transient, because the look-up failed
+//   - no_secret, bad_secret, bad_header: transient, retried after at least one minute
+//   - secrets_error, headers_error: transient, because the lookup failed
 //
-// # Addresses
+// # Blocked addresses
 //
-// Customers choose the URLs, so an endpoint could be a server inside your own network. The
-// transport therefore checks each address after the name is resolved and before it connects.
-// Neither an unusual spelling nor a name whose address changes can bypass the check. It refuses
-// the addresses that the IANA registries list as special: loopback, private, link-local (which
-// includes the metadata service of clouds), shared, documentation, translated and multicast
-// addresses. An address in 64:ff9b::/96 is judged by the IPv4 address that it contains. The
-// transport ignores the proxy settings of the environment.
+// Customers choose the URLs, so an endpoint could point inside your own network. The transport
+// therefore checks each address after resolving the name and before connecting, so neither an
+// unusual spelling nor DNS rebinding can bypass the check. It blocks the addresses that IANA lists
+// as special-purpose: loopback, private, link-local (including cloud metadata services), shared,
+// documentation, translated and multicast addresses. An address in 64:ff9b::/96 is checked by the
+// IPv4 address embedded in it. The transport ignores proxy environment variables.
 //
-// A message to a refused address fails with the category rejected and the code blocked_address. The
-// failure is transient, because the DNS record may be corrected. If the name has another address,
-// its failure counts.
+// A message to a blocked address fails with the category rejected and the code blocked_address. The
+// failure is transient, because the DNS record may be corrected. If the name also resolves to an
+// allowed address, the result for that address is used.
 //
 // # Chat systems
 //
-// Slack, Microsoft Teams and others have webhooks whose URL is their secret. Leave Secrets nil and
-// set a Format that encodes their JSON. The requests are then not signed.
+// Slack, Microsoft Teams and others use webhooks whose URL is the secret. Leave Secrets nil and set
+// a Format that produces their JSON. Requests are then unsigned.
 //
 // # Connections
 //
-// Each attempt opens its own connection unless Config.IdleConnTimeout is set. A new TLS
-// connection to the address of an earlier one resumes its session. Call
-// [Transport.CloseIdleConnections] to close the connections that are kept.
+// Each attempt opens a new connection unless Config.IdleConnTimeout is set. TLS sessions are
+// resumed across connections to the same address. Call [Transport.CloseIdleConnections] to close
+// pooled connections.
 //
-// An attempt sends its request once. It is sent again only if it was assigned to a kept connection
-// that was closed before any byte was written.
+// An attempt sends its request once. The request is resent only if it was assigned to a pooled
+// connection that closed before any byte was written.
 package webhook
 
 import (
@@ -92,7 +91,7 @@ import (
 	"github.com/gorm-outbox/outbox/transports/wire"
 )
 
-// Defaults of [Config].
+// Defaults for [Config].
 const (
 	DefaultTimeout       = 30 * time.Second
 	DefaultMaxRetryAfter = time.Hour
@@ -112,95 +111,94 @@ const (
 
 // Config configures a [Transport]. Secrets or Format is required.
 type Config struct {
-	// Secrets returns the secrets of the delivery's endpoint. It is called for each attempt, from
-	// many goroutines at once. The request is signed with all of them, so an endpoint can change
-	// from an old secret to a new one. A secret is one of these:
+	// Secrets returns the signing secrets for the delivery's endpoint. It is called for each
+	// attempt and must be safe for concurrent use. The request is signed with every secret, so an
+	// endpoint can rotate from an old secret to a new one. A secret is one of:
 	//
-	//   - "whsec_" and the base64 of 24 to 64 random bytes;
-	//   - "whsk_" and the base64 of an ed25519 private key of 64 bytes, as in [ed25519.PrivateKey].
-	//     The endpoint has only the public key;
-	//   - a text without such a prefix, from an earlier system. It is decoded if it is base64.
+	//   - "whsec_" followed by 24 to 64 random bytes in base64;
+	//   - "whsk_" followed by a 64-byte [ed25519.PrivateKey] in base64, where the endpoint has only
+	//     the public key;
+	//   - a string without either prefix, from a legacy system, which is decoded if it is valid
+	//     base64.
 	//
-	// Nil means that requests are not signed. It requires a Format.
+	// If Secrets is nil, requests are unsigned and Format is required.
 	//
-	// Without a secret, the message is not sent and the failure has the code no_secret. An error is
-	// transient with code secrets_error. An error that wraps a [policy.Failure] is used unchanged,
-	// so the application can refuse messages to an endpoint that it has disabled.
+	// If it returns no secrets, the message is not sent and fails with the code no_secret. An error
+	// is a transient failure with the code secrets_error. An error that wraps a [policy.Failure] is
+	// used unchanged, so the application can reject messages for an endpoint that it has disabled.
 	Secrets func(ctx context.Context, d outbox.Delivery) ([]string, error)
 
-	// Format encodes the body. Nil means [wire.StandardWebhooks], which requires a Type. The
-	// headers of the message are not sent, but a format may use them.
+	// Format encodes the body. Defaults to [wire.StandardWebhooks], which requires a Type. The
+	// message's headers are not sent, but a format may use them.
 	Format wire.Format
-	// MaxBody is the largest body in bytes. A larger one is refused with code body_too_large. Zero
-	// means 1 MiB. The Standard Webhooks specification recommends less than 20 kB.
+	// MaxBody is the maximum body size in bytes. A larger body is rejected with the code
+	// body_too_large. Defaults to 1 MiB. The Standard Webhooks specification recommends less than
+	// 20 kB.
 	MaxBody int
 	// UserAgent is the User-Agent header, in printable ASCII. Empty means "gorm-outbox".
 	UserAgent string
-	// StaticHeaders are sent with each request. New refuses names and values that are not valid in
-	// HTTP. It also refuses the headers that the application cannot set: Host, User-Agent,
-	// Content-Type, Content-Length, Expect, webhook-*, ce-*, and headers for a single connection,
-	// such as Connection and Transfer-Encoding.
+	// StaticHeaders are sent with every request. New rejects names and values that are not valid in
+	// HTTP, and these reserved headers: Host, User-Agent, Content-Type, Content-Length, Expect,
+	// webhook-*, ce-*, and hop-by-hop headers such as Connection and Transfer-Encoding.
 	StaticHeaders http.Header
-	// Headers returns more headers for the delivery's endpoint, such as Authorization. It is called
-	// for each attempt, from many goroutines at once, so tokens can change. A header replaces the
-	// static one with the same name. A header that New would refuse is a transient failure with
-	// code bad_header. An error is transient with code headers_error. An error that wraps a
-	// [policy.Failure] is used as it is. Values are never logged and never part of an error of this
-	// package. Nil means none.
+	// Headers, if set, returns additional headers for the delivery's endpoint, such as
+	// Authorization. It is called for each attempt, so tokens can change, and must be safe for
+	// concurrent use. Its headers override static headers with the same name. A header that New
+	// would reject is a transient failure with the code bad_header. An error is a transient failure
+	// with the code headers_error, unless it wraps a [policy.Failure], which is used unchanged.
+	// Header values never appear in logs or in this package's errors.
 	Headers func(ctx context.Context, d outbox.Delivery) (http.Header, error)
-	// Timeout is the longest time for one attempt. The attempt ends earlier if its context does. At
-	// least 1 ms. Zero means 30 s.
+	// Timeout limits each attempt, in addition to the attempt's context. At least 1 millisecond;
+	// defaults to 30 seconds.
 	Timeout time.Duration
 
-	// PermanentStatuses are the statuses, from 300 to 599, after which a message is not tried
-	// again. Nil means [DefaultPermanentStatuses]. 410 is always permanent, even if the slice
-	// is empty.
+	// PermanentStatuses are the status codes, from 300 to 599, that are not retried. If nil,
+	// [DefaultPermanentStatuses] is used. 410 is always permanent, even if the slice is empty.
 	PermanentStatuses []int
-	// OnGone is called when an endpoint returns 410, which asks the sender to stop. The application
-	// should disable the endpoint. The message is rejected whatever OnGone does. A panic is
-	// recovered and stored in the Err of the failure. Nil means that nothing is called.
+	// OnGone, if set, is called when an endpoint returns 410 to ask the sender to stop. The
+	// application should disable the endpoint. The message is rejected whatever OnGone does. A
+	// panic is recovered and stored in the failure's Err.
 	OnGone func(ctx context.Context, d outbox.Delivery)
 	// MaxRetryAfter is the longest delay that a response can request. Zero means 1 h.
 	MaxRetryAfter time.Duration
 
-	// AllowHTTP allows http URLs. Others on the network can read and change such requests,
-	// including the headers of the application.
+	// AllowHTTP allows plain http URLs. Anyone on the network path can read and modify such
+	// requests, including your headers.
 	AllowHTTP bool
 	// Ports are the allowed ports, 1 to 65535. Empty means 443, and 80 if AllowHTTP is set.
 	Ports []int
-	// AllowedNetworks are networks that may be connected to although their addresses are special,
-	// such as an internal network, or loopback in tests. IPv4 networks must not be written as
-	// IPv4-mapped IPv6.
+	// AllowedNetworks are exempt from address blocking, for example an internal network, or
+	// loopback in tests. IPv4 networks must not be written as IPv4-mapped IPv6.
 	AllowedNetworks []netip.Prefix
 	// Resolver resolves host names. Nil means [net.DefaultResolver].
 	Resolver *net.Resolver
-	// TLS configures the client, for example its root certificates. Nil means the roots of the
-	// system and at least TLS 1.2. New clones it and adds a cache of sessions if it has none.
+	// TLS configures the TLS client, for example its root certificates. Defaults to the system
+	// roots and TLS 1.2 or later. New clones it and adds a session cache if it has none.
 	TLS *tls.Config
 	// IdleConnTimeout is how long an idle connection is kept for the next message to the same
-	// scheme, host and port. At least 1 ms. Zero means that connections are not kept, which suits
-	// many endpoints with few messages each. Keep connections if a few endpoints receive many
-	// messages: most attempts then need no handshake.
+	// scheme, host and port; at least 1 millisecond. Zero disables connection reuse, which suits
+	// many endpoints with few messages each. Set it if a few endpoints receive many messages, so
+	// that most attempts skip the handshake.
 	//
-	// Choose less than the idle timeout of the endpoints, which is 5 s for many servers. If an
-	// endpoint closes a connection while a request is on its way, the attempt fails and its outcome
-	// is unknown. A kept connection stays at its address when the DNS records of the host change.
+	// Choose a value below the endpoints' idle timeout, which is 5 seconds for many servers. If an
+	// endpoint closes a connection while a request is in transit, the attempt fails with an unknown
+	// outcome. A pooled connection keeps its address when the host's DNS records change.
 	IdleConnTimeout time.Duration
-	// MaxIdleConns is the largest number of idle connections to all hosts. Zero means 100.
+	// MaxIdleConns is the maximum number of idle connections to all hosts. Zero means 100.
 	MaxIdleConns int
-	// MaxIdleConnsPerHost is the largest number of idle connections to one scheme, host and port.
+	// MaxIdleConnsPerHost is the maximum number of idle connections to one scheme, host and port.
 	// Zero means 20.
 	MaxIdleConnsPerHost int
 
-	// RoundTripper makes the requests instead of the transport's own client. It replaces
-	// AllowedNetworks, Resolver, TLS and IdleConnTimeout, which must not be set. Addresses are not
-	// checked, so use it with an egress proxy that checks them. Redirects are not followed. The
-	// outcome of an attempt without a response is always unknown.
+	// RoundTripper, if set, makes the requests instead of the transport's own client.
+	// AllowedNetworks, Resolver, TLS and IdleConnTimeout must then be unset. Addresses are not
+	// checked, so use it with an egress proxy that checks them. Redirects are not followed. An
+	// attempt that gets no response always has an unknown outcome.
 	RoundTripper http.RoundTripper
 }
 
-// DefaultPermanentStatuses returns the statuses with which endpoints refuse a message for good:
-// 410, 413 and 415.
+// DefaultPermanentStatuses returns the status codes that are not retried by default: 410, 413 and
+// 415.
 func DefaultPermanentStatuses() []int { return []int{410, 413, 415} }
 
 // Transport is an [outbox.Transport] for webhooks. Its methods are safe for concurrent use.
@@ -229,16 +227,16 @@ func New(cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// CloseIdleConnections closes the idle connections of the transport. Call it after the processor
-// has stopped. The transport remains usable. It does not close connections of
-// Config.RoundTripper.
+// CloseIdleConnections closes the transport's idle connections. Call it after the processor has
+// stopped. The transport remains usable. Connections that belong to Config.RoundTripper are not
+// closed.
 func (t *Transport) CloseIdleConnections() {
 	if t.own != nil {
 		t.own.CloseIdleConnections()
 	}
 }
 
-// Send makes at most one request. The external id is always empty because endpoints return none.
+// Send makes at most one request. The external ID is always empty because endpoints return none.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	limited, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
 	defer cancel()

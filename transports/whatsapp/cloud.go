@@ -33,19 +33,19 @@ const (
 
 // CloudConfig configures [Cloud]. The zero value selects Kapso.
 type CloudConfig struct {
-	// BaseURL is the address of the API, including its version. It must use https, or http on
-	// loopback. Empty means [KapsoURL].
+	// BaseURL is the API's base URL, including its version. It must use https, or http on loopback.
+	// Defaults to [KapsoURL].
 	BaseURL string
-	// Auth selects the header that contains the token. Empty means [AuthAPIKey]. The address of
-	// Meta requires [AuthBearer].
+	// Auth selects the header that carries the token. Defaults to [AuthAPIKey]. Meta requires
+	// [AuthBearer].
 	Auth Auth
 	// Client makes the requests. Cloud uses a copy that follows no redirects, whatever its
 	// CheckRedirect. Nil means a client with its own connections and a timeout of 60 s.
 	Client *http.Client
-	// Queue hands messages to Kapso's queue, up to 100 of a tenant in a request with an
-	// idempotency key; see [outbox.Batch]. If a response is lost, no message is sent twice. Sent
-	// then means that Kapso has queued the message. WhatsApp's refusals, also those of the account,
-	// arrive only by webhook, so install a [StatusHandler]. Meta has no such queue.
+	// Queue submits messages to Kapso's queue, up to 100 per request for one tenant, with an
+	// idempotency key; see [outbox.Batch]. A lost response then causes no duplicates. "Sent" means
+	// only that Kapso queued the message. WhatsApp's rejections, including account problems, arrive
+	// only by webhook, so install a [StatusHandler]. Meta has no such queue.
 	Queue bool
 }
 

@@ -8,9 +8,9 @@ import (
 )
 
 // Credentials identify the WhatsApp number that sends a message. They never reveal the token when
-// they are printed, logged or marshalled.
+// they are printed, logged or marshaled.
 type Credentials struct {
-	// PhoneNumberID is the provider's id of the sending number, not the number itself. It has 1 to
+	// PhoneNumberID is the provider's ID of the sending number, not the number itself. It has 1 to
 	// 64 letters, digits, hyphens and underscores.
 	PhoneNumberID string
 	// Token is the API key of the project for Kapso, or an access token for Meta. It has at
@@ -20,20 +20,20 @@ type Credentials struct {
 
 const redacted = "whatsapp.Credentials(redacted)"
 
-// String returns a fixed text.
+// String returns a fixed string.
 func (Credentials) String() string { return redacted }
 
-// GoString returns a fixed text, for %#v.
+// GoString returns a fixed string, for %#v.
 func (Credentials) GoString() string { return redacted }
 
-// Format writes a fixed text for every verb. Otherwise verbs such as %x and %d would print the
+// Format writes a fixed string for every verb. Otherwise verbs such as %x and %d would print the
 // fields.
 func (Credentials) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
-// LogValue returns a fixed text, for log/slog.
+// LogValue returns a fixed string, for log/slog.
 func (Credentials) LogValue() slog.Value { return slog.StringValue(redacted) }
 
-// MarshalText returns a fixed text, for JSON and other encodings.
+// MarshalText returns a fixed string, for JSON and other encodings.
 func (Credentials) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
 var (
@@ -43,9 +43,8 @@ var (
 
 const maxToken = 4096 // bytes
 
-// Validate reports whether a request can contain the credentials. Call it when an account is saved.
-// If not, it returns an [outbox.ErrInvalid] that lists every problem and does not quote the
-// credentials.
+// Validate checks that the credentials can be used in a request. Call it when saving an account. It
+// returns an [outbox.ErrInvalid] that lists every problem without quoting the credentials.
 func (c Credentials) Validate() error {
 	var problems []string
 	if !phoneNumberID.MatchString(c.PhoneNumberID) {

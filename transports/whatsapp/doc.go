@@ -8,26 +8,26 @@
 //
 // For Meta, set CloudConfig.BaseURL to [MetaURL] and CloudConfig.Auth to [AuthBearer].
 //
-// The Recipient of a message is a phone number in international form, or the business-scoped id of
-// a user who hides the number, such as US.13491208655302741918. Its Type is the name of the
-// template, unless Params returns another one.
+// A message's Recipient is a phone number in international format, or the business-scoped ID of a
+// user who hides their number, such as US.13491208655302741918. Its Type is the template name,
+// unless Params returns a different one.
 //
 // # Duplicates
 //
-// WhatsApp has no idempotency keys. If a response is lost, the message may have been delivered, and
-// the outbox sends it again. Kapso's queue has such keys: see CloudConfig.Queue. Where a duplicate
-// is worse than a loss, you can also set AtMostOnce in the topic's outbox.TopicConfig. Known
-// refusals are still retried, because every failure of this package says whether its outcome is
-// unknown.
+// WhatsApp has no idempotency keys. If a response is lost, the outbox retries a message that may
+// already have been delivered. Kapso's queue does support idempotency keys; see CloudConfig.Queue.
+// Where a duplicate is worse than a loss, you can also set AtMostOnce in the topic's
+// outbox.TopicConfig. Failures with a known outcome are still retried, because every failure from
+// this package says whether its outcome is unknown.
 //
-// # Receipts
+// # Delivery reports
 //
-// A message that the provider accepted may still fail, because most refusals arrive later, by
-// webhook. [StatusHandler] receives them and stores them on the record of the message.
+// A message that the provider accepted can still fail, because most rejections arrive later by
+// webhook. [StatusHandler] receives them and stores them on the message's record.
 //
 // # Failures
 //
 // Failures are classified by the provider's error code, or by the HTTP status if there is no code.
-// A failure contains the code, but never the provider's text, the recipient, the parameters or the
-// credentials.
+// A failure contains the code, but never the provider's error message, the recipient, the
+// parameters or the credentials.
 package whatsapp

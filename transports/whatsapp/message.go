@@ -8,8 +8,8 @@ import (
 // Message is a validated and complete message, as a [Sender] receives it. Its JSON form is the
 // request body of the Cloud API.
 type Message struct {
-	To          string   // digits of the number in international form; empty with a UserID
-	UserID      string   // business-scoped id of a user without a known number, such as US.1349
+	To          string   // digits of the number in international format; empty with a UserID
+	UserID      string   // business-scoped ID of a user without a known number, such as US.1349
 	Template    Template // includes its name
 	Reference   string   // identifies the record; the provider returns it with each status
 	ProviderKey string   // idempotency key, the same on every attempt
@@ -57,8 +57,8 @@ type wireMedium struct {
 	Filename string `json:"filename,omitempty"`
 }
 
-// MarshalJSON returns the request body of the Cloud API for sending a template. Equal messages have
-// equal bytes.
+// MarshalJSON returns the Cloud API request body that sends the template. Equal messages produce
+// identical bytes.
 func (m Message) MarshalJSON() ([]byte, error) {
 	w := wireMessage{
 		Product: "whatsapp", RecipientType: "individual", To: m.To, UserID: m.UserID,

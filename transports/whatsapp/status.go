@@ -21,21 +21,19 @@ import (
 type StatusConfig struct {
 	// DB is the database that contains the outbox. Required.
 	DB *gorm.DB
-	// Plugin selects the outbox if DB contains several. Nil means the only one.
+	// Plugin selects the outbox if DB has several. It may be nil if there is only one.
 	Plugin *outbox.Plugin
-	// Secrets verify the signatures of webhooks. Use Meta's app secret, or the secret key of
-	// Kapso's webhook. A signature must match one of them, so that a secret can be replaced. At
-	// least one is required.
+	// Secrets verify webhook signatures. Use Meta's app secret or the secret key of the Kapso
+	// webhook. A signature may match any of them, which allows rotation. At least one is required.
 	Secrets []string
-	// VerifyToken is the token that Meta must send when the webhook is registered. Empty means that
+	// VerifyToken is the token that Meta must send when the webhook is registered. If empty,
 	// registration is refused. Kapso needs no registration.
 	VerifyToken string
 	// Consumer has no effect.
 	//
-	// Deprecated: [StatusHandler] does not remember statuses, because a repeated one changes
-	// nothing.
+	// Deprecated: [StatusHandler] does not remember statuses, because duplicates have no effect.
 	Consumer string
-	// Logger logs why a status was not recorded, without its content. Nil means no logging.
+	// Logger logs why a status was not recorded, without its content. If nil, nothing is logged.
 	Logger *slog.Logger
 	// OnError, if not nil, is called with the cause of every response with status 500. The error
 	// may contain private data.
@@ -44,13 +42,13 @@ type StatusConfig struct {
 
 const maxWebhook = 4 << 20 // Meta sends up to 3 MB
 
-// StatusHandler returns the endpoint for the provider's status webhooks. It stores the outcome of
-// each message on its record: delivered, or failed with the provider's code. A message that was
-// read counts as delivered. It accepts Meta's webhooks, sent by Meta or forwarded by Kapso, and
-// Kapso's own webhooks with payload version v2 for the events whatsapp.message.delivered, .read and
+// StatusHandler returns the endpoint for the provider's status webhooks. It stores each message's
+// outcome on its record: delivered, or failed with the provider's code. A message that was read
+// counts as delivered. It accepts Meta's webhooks, sent by Meta or forwarded by Kapso, and Kapso's
+// own webhooks with payload version v2 for the events whatsapp.message.delivered, .read and
 // .failed.
 //
-// The handler responds with
+// The handler responds with:
 //
 //   - 200 if all statuses are stored or irrelevant;
 //   - 400 if the body is not a JSON object;
@@ -58,10 +56,10 @@ const maxWebhook = 4 << 20 // Meta sends up to 3 MB
 //   - 500 if the database fails, so that the provider sends the webhook again.
 //
 // It ignores other content and messages that are not from this outbox, because the account may have
-// other uses. A repeated status changes nothing.
+// other uses. Duplicates have no effect.
 //
-// Set ReadTimeout of the http.Server to limit slow clients. If cfg is invalid, StatusHandler
-// returns an [outbox.ErrInvalid] that lists every problem.
+// Set the http.Server's ReadTimeout to limit slow clients. If cfg is invalid, StatusHandler returns
+// an [outbox.ErrInvalid] that lists every problem.
 func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 	var problems []string
 	if cfg.DB == nil {

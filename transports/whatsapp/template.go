@@ -18,17 +18,17 @@ type Template struct {
 	Language string
 	// Header is the variable part of the header. The zero value means none.
 	Header Header
-	// Body holds the parameters of the text, at most 100. They are named, or in the order of the
-	// template. Nil means none.
+	// Body holds the parameters of the template's body, if any, at most 100. They are either named
+	// or in template order.
 	Body []Parameter
-	// Buttons are the variable buttons, at most 10. Nil means none.
+	// Buttons are the variable buttons, at most 10. Optional.
 	Buttons []Button
 }
 
-// Parameter is the value of one placeholder in a text.
+// Parameter is the value of one template placeholder.
 type Parameter struct {
-	// Name is the name of the placeholder. Empty means that the position in the list counts. Either
-	// all parameters of a text have a name, or none.
+	// Name is the placeholder's name, or empty for a positional parameter. Named and positional
+	// parameters cannot be mixed in one list.
 	Name string
 	// Text is the value. Required, valid UTF-8.
 	Text string
@@ -54,16 +54,17 @@ const (
 	HeaderDocument HeaderKind = "document" // a file
 )
 
-// Header is the variable part of a header: a text or a medium. A medium has either a Link or an ID.
+// Header is the variable part of a template header: text or media. Media needs either a Link or an
+// ID.
 type Header struct {
 	// Kind is the kind of the header. Empty means none, and all other fields must be empty.
 	Kind HeaderKind
 	// Text is the parameter of a HeaderText.
 	Text Parameter
-	// Link is the http or https URL from which the provider fetches the medium, at most 2000
+	// Link is the http or https URL from which the provider fetches the media, at most 2000
 	// characters.
 	Link string
-	// ID is the provider's id of a medium that was uploaded before, at most 2000 characters.
+	// ID is the provider's ID for previously uploaded media, at most 2000 characters.
 	ID string
 	// Filename is the name under which a HeaderDocument is shown. Optional.
 	Filename string
@@ -76,7 +77,7 @@ type ButtonKind string
 const (
 	// ButtonQuickReply sends a reply. The application receives Value with it.
 	ButtonQuickReply ButtonKind = "quick_reply"
-	// ButtonURL opens a page. Value is the end of its address.
+	// ButtonURL opens a web page. Value is the URL's suffix.
 	ButtonURL ButtonKind = "url"
 )
 

@@ -13,18 +13,19 @@ import (
 )
 
 // Config configures the transport. All fields are required. If Credentials or Params returns an
-// error that contains a [policy.Failure], the transport returns that error as it is.
+// error that contains a [policy.Failure], the transport returns that error unchanged.
 type Config struct {
 	// Credentials returns the credentials for a tenant's messages. It must return when its context
-	// ends. These results are failures:
+	// is done. These results are failures:
 	//
-	//   - nil: the tenant has no credentials. The failure is permanent, credentials/no_credentials.
-	//   - Credentials that [Credentials.Validate] refuses. The failure is transient,
+	//   - nil, meaning that the tenant has no credentials: the permanent failure
+	//     credentials/no_credentials.
+	//   - Credentials that fail [Credentials.Validate]: the transient failure
 	//     credentials/invalid_credentials.
-	//   - An error or a panic. The failure is transient, credentials/credentials_error, because the
-	//     place where the credentials are stored may recover.
+	//   - An error or a panic: credentials/credentials_error, which is transient because the
+	//     credential store may recover.
 	Credentials func(ctx context.Context, tenantID string) (*Credentials, error)
-	// Params returns the template with its parameters. It must return when its context ends. An
+	// Params returns the template with its parameters. It must return when its context is done. An
 	// error or a panic is the permanent failure template/render, because the same data would fail
 	// again.
 	Params func(ctx context.Context, d outbox.Delivery) (Template, error)
@@ -33,10 +34,10 @@ type Config struct {
 }
 
 // Sender sends one message through a provider, in a single request. It must be safe for concurrent
-// use, must return when its context ends, and must return the same kinds of errors as an
+// use, must return when its context is done, and must return the same kinds of errors as an
 // [outbox.Transport].
 type Sender interface {
-	// Send returns the provider's id of the message, which may be empty.
+	// Send returns the provider's ID of the message, which may be empty.
 	Send(ctx context.Context, c Credentials, m Message) (externalID string, err error)
 }
 

@@ -20,19 +20,18 @@ const specVersion = "1.0"
 const maxTraceState = 512
 
 // CloudEvents returns a format for CloudEvents 1.0.2 in binary mode. The body is the payload.
-// [Wire].Attributes contain id, source, specversion, type and time (the time of enqueue). They also
+// [Wire].Attributes contain id, source, specversion, type and time (the enqueue time). They also
 // contain the extensions tenantid, partitionkey (the ordering key), traceparent and tracestate if
-// the message has them. traceparent and tracestate come from the headers of the message with these
-// names and are omitted if they are not valid. The content type is the datacontenttype of the
-// event.
+// the message has them. traceparent and tracestate come from the message headers of the same names
+// and are omitted if they are not valid. The content type is the datacontenttype of the event.
 //
 // source identifies the producer of the events. It is a URI reference, such as
-// "https://shop.example" or "/orders". Source and message id together identify an event. An empty
+// "https://shop.example" or "/orders". Source and message ID together identify an event. An empty
 // or invalid source returns an error that wraps [outbox.ErrInvalid].
 //
-// These messages are refused permanently: one without a type (code no_type), and one whose type,
-// tenant or ordering key is not valid in an attribute, for example because of a control character
-// (code bad_attribute).
+// A message is rejected permanently if it has no type (code no_type), or if its type, tenant or
+// ordering key is not a valid attribute value, for example because of a control character (code
+// bad_attribute).
 func CloudEvents(source string) (Format, error) {
 	if err := checkSource(source); err != nil {
 		return nil, err

@@ -5,8 +5,8 @@
 //   - [StandardWebhooks]: {"type", "timestamp", "data"}
 //   - [CloudEvents] and [StructuredCloudEvents]: CloudEvents 1.0.2
 //
-// The id is always the message id. It is the same for every attempt, so consumers use it to
-// recognise a repeated message. Each format encodes the same message to the same bytes every time.
+// The ID is always the message ID. It is the same for every attempt, so consumers use it to detect
+// duplicates. Each format encodes the same message to the same bytes every time.
 package wire
 
 import (
@@ -26,16 +26,15 @@ const (
 	CloudEventsJSON = "application/cloudevents+json"
 )
 
-// Format encodes deliveries. Encode is called once for each attempt, from many goroutines at once.
+// Format encodes deliveries. Encode is called once per attempt and must be safe for concurrent use.
 // An error is a permanent failure, because a message that does not fit its format never will. A
-// [policy.Failure] decides for itself. Transports call [Encode].
+// [policy.Failure] keeps its own class. Transports call [Encode].
 type Format interface {
 	Encode(d outbox.Delivery) (Wire, error)
 }
 
-// Encode encodes d with f. Every error that it returns holds a [policy.Failure]. An error or a
-// panic of a format of the application that does not becomes a permanent failure,
-// rejected/format_error.
+// Encode encodes d with f. Every error that it returns holds a [policy.Failure]. A panic or any
+// other error from a custom format becomes the permanent failure rejected/format_error.
 func Encode(f Format, d outbox.Delivery) (w Wire, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -61,28 +60,28 @@ func (f FormatFunc) Encode(d outbox.Delivery) (Wire, error) { return f(d) }
 
 // Wire is an encoded message.
 type Wire struct {
-	// Body is the data to send. It may share memory with the payload of the delivery.
+	// Body is the data to send. It may share memory with the delivery's payload.
 	Body []byte
 	// ContentType is the media type of Body.
 	ContentType string
-	// Attributes are sent as headers. The prefix of the protocol precedes each name: "ce_" in
-	// Kafka, "ce-" in HTTP. Only [CloudEvents] sets them. Values can contain any printable Unicode
+	// Attributes are sent as headers. Each name gets a protocol-specific prefix: "ce_" in Kafka,
+	// "ce-" in HTTP. Only [CloudEvents] sets them. Values can contain any printable Unicode
 	// character, so HTTP must percent-encode them.
 	Attributes map[string]string
 }
 
 // Formats without settings.
 var (
-	// Payload sends only the payload. It contains neither the id nor the type, so the transport
+	// Payload sends only the payload. It contains neither the ID nor the type, so the transport
 	// must send them separately.
 	Payload Format = FormatFunc(payload)
-	// Envelope is an object with the message id as "id", the type as "type", the time of enqueue as
+	// Envelope is an object with the message ID as "id", the type as "type", the enqueue time as
 	// "occurredAt" (RFC 3339, UTC) and the payload as "payload". A message without a type is
-	// refused with code no_type.
+	// rejected with the code no_type.
 	Envelope Format = FormatFunc(envelope)
 	// StandardWebhooks is the body that the Standard Webhooks specification recommends: an object
-	// with "type", "timestamp" (the time of enqueue in RFC 3339, UTC) and "data". The id is sent in
-	// the header webhook-id instead. A message without a type is refused with code no_type.
+	// with "type", "timestamp" (the enqueue time in RFC 3339, UTC) and "data". The ID is sent in
+	// the header webhook-id instead. A message without a type is rejected with the code no_type.
 	StandardWebhooks Format = FormatFunc(standardWebhooks)
 )
 

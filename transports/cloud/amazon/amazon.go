@@ -3,18 +3,18 @@
 //	queue, err := amazon.NewQueue(amazon.QueueConfig{Client: sqs.NewFromConfig(cfg), URL: url})
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: amazon.BatchSize}, queue.SendBatch)
 //
-// Each message of a batch has its own outcome. The package calls Amazon once for each attempt,
-// because the outbox itself repeats failed ones, whatever retries the client is set to.
+// Each message in a batch has its own outcome. The package calls Amazon once per attempt and
+// ignores the client's retry settings, because the outbox does the retrying.
 //
-// In a FIFO queue or topic, whose name ends with .fifo, the message group is the ordering key. A
-// message without one has a group of its own and waits for no other. The provider key is the
-// deduplication id, so Amazon drops a repeated message for five minutes. After that, and in all
-// other queues and topics, consumers recognise it by the attribute outbox-message-id.
+// In a FIFO queue or topic (one whose name ends in .fifo), the ordering key is the message group. A
+// message without an ordering key gets its own group and waits for no other message. The provider
+// key is the deduplication ID, so Amazon drops duplicates for five minutes. After that, and in
+// standard queues and topics, consumers detect duplicates by the outbox-message-id attribute.
 //
-// The name of an attribute has letters, digits and the signs _ - . and does not start with AWS. or
-// Amazon., which control the delivery. Other headers are refused with code bad_header. SQS takes
-// ten attributes, and SNS passes no more to a queue with raw delivery. Up to five are the outbox's
-// own. A message with more than ten is refused with code too_many_headers.
+// An attribute name may contain letters, digits, underscores, hyphens and dots, and must not start
+// with the reserved prefixes AWS. or Amazon. Other headers are rejected with the code bad_header.
+// SQS allows ten attributes, and SNS forwards no more than ten to a queue with raw delivery. The
+// outbox uses up to five. A message with more than ten is rejected with the code too_many_headers.
 package amazon
 
 import (
@@ -32,7 +32,7 @@ import (
 	"github.com/gorm-outbox/outbox/transports/wire"
 )
 
-// BatchSize is the largest number of messages that Amazon accepts in one call.
+// BatchSize is the maximum number of messages that Amazon accepts in one call.
 const BatchSize = 10
 
 const (
@@ -75,7 +75,7 @@ func newTransport(name, target string, format wire.Format, problems []string) (*
 	return &Transport{format: format, fifo: strings.HasSuffix(target, ".fifo")}, nil
 }
 
-// Send delivers one message. The external id is the message id that Amazon gives it.
+// Send delivers one message. The external ID is the message ID that Amazon assigns.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	results, err := t.SendBatch(ctx, []outbox.Delivery{d})
 	if err != nil {

@@ -16,17 +16,17 @@ import (
 
 // QueueConfig configures a [Transport] to Amazon SQS. Client and URL are required.
 type QueueConfig struct {
-	// Client sends the messages, with the credentials, region and endpoint of the application.
+	// Client sends the messages, with the application's credentials, region and endpoint.
 	Client *sqs.Client
 	// URL is the URL of the queue.
 	URL string
-	// Format encodes the message. Nil means wire.Payload. For CloudEvents use
+	// Format encodes the message. Defaults to wire.Payload. For CloudEvents use
 	// wire.StructuredCloudEvents.
 	Format wire.Format
 }
 
-// NewQueue returns a transport that delivers to an SQS queue. It sends nothing. The error wraps
-// outbox.ErrInvalid.
+// NewQueue returns a transport that delivers to an SQS queue. It makes no network calls. Any error
+// wraps outbox.ErrInvalid.
 func NewQueue(cfg QueueConfig) (*Transport, error) {
 	var problems []string
 	if cfg.Client == nil {
@@ -75,9 +75,9 @@ func (cfg QueueConfig) call(ctx context.Context, entries []entry) ([]reply, erro
 	return replies, nil
 }
 
-// Delivery returns a message of a [Transport] as its receiver needs it, with the payload as it was
-// sent. Receive messages with the MessageAttributeNames and MessageSystemAttributeNames "All". A
-// subscription of a queue to an SNS topic needs raw message delivery.
+// Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
+// the payload exactly as it was sent. Receive messages with the MessageAttributeNames and
+// MessageSystemAttributeNames "All". A queue subscribed to an SNS topic needs raw message delivery.
 func Delivery(msg types.Message) outbox.Delivery {
 	attributes := make(map[string]string, len(msg.MessageAttributes))
 	for name, value := range msg.MessageAttributes {

@@ -13,18 +13,18 @@ import (
 
 // TopicConfig configures a [Transport] to Amazon SNS. Client and ARN are required.
 type TopicConfig struct {
-	// Client publishes the messages, with the credentials and endpoint of the application. It is
-	// called in the region of the ARN, because SNS knows a topic in no other.
+	// Client publishes the messages, using the application's credentials and endpoint. Requests go
+	// to the ARN's region, because an SNS topic exists only there.
 	Client *sns.Client
 	// ARN is the Amazon Resource Name of the topic.
 	ARN string
-	// Format encodes the message. Nil means wire.Payload. For CloudEvents use
+	// Format encodes the message. Defaults to wire.Payload. For CloudEvents use
 	// wire.StructuredCloudEvents.
 	Format wire.Format
 }
 
-// NewTopic returns a transport that publishes to an SNS topic. It sends nothing. The error wraps
-// outbox.ErrInvalid.
+// NewTopic returns a transport that publishes to an SNS topic. It makes no network calls. Any error
+// wraps outbox.ErrInvalid.
 func NewTopic(cfg TopicConfig) (*Transport, error) {
 	var problems []string
 	if cfg.Client == nil {

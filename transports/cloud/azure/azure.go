@@ -3,13 +3,13 @@
 //	queue, err := azure.New(azure.Config{ConnectionString: secret, Entity: "orders"})
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: azure.BatchSize}, queue.SendBatch)
 //
-// The provider key of a message is its MessageId, so an entity with duplicate detection drops a
-// repeat within its window. The ordering key is its SessionId. An entity with sessions keeps that
-// order, and refuses messages without an ordering key. A key that is not 1 to 128 visible ASCII
-// characters is replaced by its SHA-256 in hex.
+// A message's provider key is its MessageId, so an entity with duplicate detection drops duplicates
+// within its window. The ordering key is its SessionId. An entity with sessions keeps that order,
+// and rejects messages without an ordering key. A key that is not 1 to 128 visible ASCII characters
+// is replaced by its SHA-256 in hex.
 //
-// A partitioned entity with sessions or duplicate detection refuses batches of different messages.
-// Use the Transport without Batch there.
+// A partitioned entity with sessions or duplicate detection rejects batches of different messages.
+// For such an entity, use the Transport without Batch.
 package azure
 
 import (
@@ -28,31 +28,33 @@ import (
 )
 
 const (
-	// BatchSize is a good number of messages for one call. Service Bus limits their bytes.
+	// BatchSize is a suitable number of messages per call. Service Bus limits a batch by bytes.
 	BatchSize = 100
-	// DefaultMaxBytes is the default of [Config].MaxBytes: the limit of the Standard tier.
+	// DefaultMaxBytes is the default for [Config].MaxBytes: the limit of the Standard tier.
 	DefaultMaxBytes = 256 << 10
 )
 
 // Config configures a [Transport]. It needs either ConnectionString, or Namespace and Token.
 type Config struct {
-	// ConnectionString is that of a shared access policy with the right to send:
+	// ConnectionString is the connection string of a shared access policy with the Send permission:
 	// Endpoint=sb://…;SharedAccessKeyName=…;SharedAccessKey=…
 	ConnectionString string
 	// Namespace is the host name of the namespace, such as shop.servicebus.windows.net.
 	Namespace string
 	// Token returns a Microsoft Entra token for the scope https://servicebus.azure.net/.default. It
-	// is called for each request. GetToken of a credential of the package azidentity returns one.
+	// is called for each request. The GetToken method of an azidentity credential returns such a
+	// token.
 	Token func(ctx context.Context) (string, error)
-	// Entity is the name of the queue or topic. Empty: the EntityPath of ConnectionString.
+	// Entity is the name of the queue or topic. Defaults to the EntityPath in ConnectionString.
 	Entity string
-	// MaxBytes is the size of the largest message or batch that the entity accepts. A larger
-	// message is rejected with code too_large. Zero: 256 KiB. The Premium tier accepts 1 MiB.
+	// MaxBytes is the largest message or batch that the entity accepts, in bytes. A larger message
+	// is rejected with the code too_large. Defaults to 256 KiB. The Premium tier accepts 1 MiB.
 	MaxBytes int
-	// Format encodes the message. Nil means wire.Payload. For CloudEvents use
+	// Format encodes the message. Defaults to wire.Payload. For CloudEvents use
 	// wire.StructuredCloudEvents.
 	Format wire.Format
-	// Client sends the requests, without following redirects. Nil: one with its own connections.
+	// Client sends the requests, without following redirects. If nil, the transport creates its own
+	// client.
 	Client *http.Client
 }
 
@@ -66,7 +68,8 @@ type Transport struct {
 
 var _ outbox.Transport = (*Transport)(nil)
 
-// New validates cfg and returns a transport. It sends nothing. The error wraps outbox.ErrInvalid.
+// New validates cfg and returns a transport. It makes no network calls. Any error wraps
+// outbox.ErrInvalid.
 func New(cfg Config) (*Transport, error) {
 	access, err := accessOf(cfg)
 	if cfg.MaxBytes < 0 {
@@ -85,7 +88,7 @@ func New(cfg Config) (*Transport, error) {
 	}, nil
 }
 
-// Send sends one message. The external id is empty, because Service Bus returns none.
+// Send sends one message. The external ID is empty, because Service Bus returns none.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	results, err := t.SendBatch(ctx, []outbox.Delivery{d})
 	if err != nil {
@@ -94,8 +97,8 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	return "", results[0].Err
 }
 
-// SendBatch sends messages with one request. Service Bus accepts all or none of them. Pass it to
-// [outbox.Batch], which divides a batch that is refused or larger than MaxBytes.
+// SendBatch sends messages in one request, which Service Bus accepts or rejects as a whole. Pass it
+// to [outbox.Batch], which splits a batch that is rejected or exceeds MaxBytes.
 func (t *Transport) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {
@@ -183,8 +186,8 @@ func (t *Transport) request(ctx context.Context, body io.Reader) (*http.Request,
 	return request, nil
 }
 
-// Delivery returns a message of a [Transport] as its receiver needs it. The arguments are the Body
-// and the ApplicationProperties of an azservicebus.ReceivedMessage.
+// Delivery converts a message that a [Transport] sent into an outbox.Delivery for a consumer. The
+// arguments are the Body and ApplicationProperties of an azservicebus.ReceivedMessage.
 func Delivery(body []byte, properties map[string]any) outbox.Delivery {
 	texts := map[string]string{}
 	for name, value := range properties {

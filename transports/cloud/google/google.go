@@ -6,12 +6,12 @@
 //
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: google.BatchSize}, topic.SendBatch)
 //
-// The ordering key of a message is also that of Pub/Sub. Subscriptions with message ordering keep
-// its order. Pub/Sub has no idempotency keys for publishers: consumers recognise a repeated message
+// A message's ordering key becomes its Pub/Sub ordering key, so subscriptions with message ordering
+// preserve its order. Pub/Sub has no idempotency keys for publishers: consumers detect duplicates
 // by the attribute outbox-message-id.
 //
-// The package calls Pub/Sub once for each attempt, because the outbox itself repeats failed ones. A
-// header whose name starts with goog is refused with code bad_header, because Pub/Sub reserves it.
+// The package calls Pub/Sub once per attempt, because the outbox does the retrying. A header whose
+// name starts with goog is rejected with the code bad_header, because Pub/Sub reserves it.
 package google
 
 import (
@@ -31,7 +31,7 @@ import (
 	"github.com/gorm-outbox/outbox/transports/wire"
 )
 
-// BatchSize is the largest number of messages that Pub/Sub accepts in one call.
+// BatchSize is the maximum number of messages that Pub/Sub accepts in one call.
 const BatchSize = pubsub.MaxPublishRequestCount
 
 // Config configures a [Transport]. Client and Topic are required.
@@ -40,7 +40,7 @@ type Config struct {
 	Client *pubsub.Client
 	// Topic is the full name of the topic: projects/PROJECT/topics/TOPIC.
 	Topic string
-	// Format encodes the message. Nil means wire.Payload. For CloudEvents use
+	// Format encodes the message. Defaults to wire.Payload. For CloudEvents use
 	// wire.StructuredCloudEvents.
 	Format wire.Format
 }
@@ -52,7 +52,8 @@ var _ outbox.Transport = (*Transport)(nil)
 
 var topicName = regexp.MustCompile(`^projects/[^/\s]+/topics/[^/\s]+$`)
 
-// New validates cfg and returns a transport. It sends nothing. The error wraps outbox.ErrInvalid.
+// New validates cfg and returns a transport. It makes no network calls. Any error wraps
+// outbox.ErrInvalid.
 func New(cfg Config) (*Transport, error) {
 	var problems []string
 	if cfg.Client == nil {
@@ -71,7 +72,7 @@ func New(cfg Config) (*Transport, error) {
 	return &Transport{cfg: cfg}, nil
 }
 
-// Send publishes one message. The external id is the message id that Pub/Sub gives it.
+// Send publishes one message. The external ID is the message ID that Pub/Sub assigns.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	results, err := t.SendBatch(ctx, []outbox.Delivery{d})
 	if err != nil {
@@ -80,9 +81,9 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	return results[0].ExternalID, results[0].Err
 }
 
-// SendBatch publishes up to [BatchSize] messages, with one request for each ordering key and one
-// for the messages without a key. Pub/Sub accepts all or none of a request. Pass SendBatch to
-// [outbox.Batch], which divides a batch that Pub/Sub refuses, such as one of more than 10 MB.
+// SendBatch publishes up to [BatchSize] messages, with one request per ordering key and one for
+// messages without a key. Pub/Sub accepts or rejects each request as a whole. Pass SendBatch to
+// [outbox.Batch], which splits a batch that Pub/Sub rejects, such as one larger than 10 MB.
 func (t *Transport) SendBatch(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {
@@ -129,8 +130,8 @@ func attributeName(name string) bool {
 	return name != "" && !strings.HasPrefix(strings.ToLower(name), "goog")
 }
 
-// Delivery returns a message of a [Transport] as its receiver needs it, with the payload as it was
-// sent.
+// Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
+// the payload exactly as it was sent.
 func Delivery(msg *pubsub.Message) outbox.Delivery {
 	d := message.Delivery(msg.Data, msg.Attributes)
 	d.OrderingKey, d.EnqueuedAt = msg.OrderingKey, msg.PublishTime

@@ -1,5 +1,5 @@
-// Package mailgun receives the delivery reports of Mailgun. E-mails are sent through it with
-// package email/smtp.
+// Package mailgun receives delivery reports from Mailgun. Use package email/smtp to send through
+// it.
 package mailgun
 
 import (
@@ -20,34 +20,33 @@ type StatusConfig struct {
 	// DB is the database that contains the outbox.
 	DB *gorm.DB
 	// SigningKeys are the HTTP webhook signing keys of the account. A signature must match one of
-	// them. While a key is being replaced, set both the old and the new one.
+	// them. While rotating a key, set both the old and the new one.
 	SigningKeys []string
-	// Plugin selects the outbox if DB contains several. Nil means the only one.
+	// Plugin selects the outbox if DB has several. It may be nil if there is only one.
 	Plugin *outbox.Plugin
 	// OnError, if not nil, is called with the cause of every failure that gets status 500. The
 	// error may contain private data.
 	OnError func(context.Context, error)
-	// Logger logs why a report was not recorded, without its content. Nil means no logging.
+	// Logger logs why a report was not recorded, without its content. If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// StatusHandler returns the endpoint for Mailgun's webhooks. It stores each report on its record;
-// see outbox.RecordReport. It stores the events delivered and complained, stores a permanent
-// failure as bounced if the recipient's server refused the e-mail, and stores other permanent
-// failures and the event rejected as failed. A repeated webhook changes nothing.
+// StatusHandler returns the endpoint for Mailgun's webhooks. It stores each report on the message's
+// record; see outbox.RecordReport. It stores the events delivered and complained, stores a
+// permanent failure as bounced if the recipient's server rejected the email, and stores other
+// permanent failures and the event rejected as failed. Duplicate webhooks have no effect.
 //
-// It finds the record by the user variable "outbox", which email/smtp adds to e-mails for Mailgun's
+// It finds the record by the user variable "outbox", which email/smtp adds to emails for Mailgun's
 // hosts, and otherwise by the Message-ID. An unknown Message-ID gets status 500 during the first
 // minute after its event, because the worker may not have stored it yet.
 //
-// The handler responds with
+// The handler responds with:
 //
-//   - 200 if the report is stored or irrelevant, or about an e-mail that is not from this outbox;
+//   - 200 if the report is stored or irrelevant, or about an email that is not from this outbox;
 //   - 400 if the body is not an event;
-//   - 401 if the signature is missing, wrong or older than 12 hours. Mailgun repeats webhooks for
-//     eight hours. A signature does not cover the event, so keep the address of the endpoint on
-//     https;
-//   - 500 if the database fails, so that Mailgun tries again. It does not repeat delivered.
+//   - 401 if the signature is missing, wrong or older than 12 hours. Mailgun retries webhooks for
+//     eight hours. A signature does not cover the event, so serve the endpoint over https;
+//   - 500 if the database fails, so that Mailgun retries. Mailgun does not retry delivered events.
 //
 // If cfg is invalid, StatusHandler returns an [outbox.ErrInvalid] that lists every problem.
 func StatusHandler(cfg StatusConfig) (http.Handler, error) {

@@ -1,5 +1,5 @@
-// Package postmark receives the delivery reports of Postmark. E-mails are sent through it with
-// package email/smtp.
+// Package postmark receives delivery reports from Postmark. Use package email/smtp to send through
+// it.
 package postmark
 
 import (
@@ -19,33 +19,35 @@ import (
 type StatusConfig struct {
 	// DB is the database that contains the outbox.
 	DB *gorm.DB
-	// Username and Password are what Postmark must send, because it does not sign webhooks. Set
-	// them as HttpAuth of the webhook, or in its address: https://username:password@host/path.
+	// Username and Password are the basic auth credentials that Postmark must send, because it does
+	// not sign webhooks. Set them in the webhook's HttpAuth or in its URL:
+	// https://username:password@host/path.
 	Username, Password string
-	// Plugin selects the outbox if DB contains several. Nil means the only one.
+	// Plugin selects the outbox if DB has several. It may be nil if there is only one.
 	Plugin *outbox.Plugin
 	// OnError, if not nil, is called with the cause of every response with status 500. The error
 	// may contain private data.
 	OnError func(context.Context, error)
-	// Logger logs why a report was not recorded, without its content. Nil means no logging.
+	// Logger logs why a report was not recorded, without its content. If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
 // StatusHandler returns the endpoint for Postmark's webhooks of the types Delivery, Bounce and
-// SpamComplaint. It stores each report on its record; see outbox.RecordReport. It ignores bounces
-// after which Postmark goes on, and automatic answers. A repeated webhook changes nothing. Do not
-// let Postmark include the content of e-mails, because a webhook of more than 1 MiB is refused.
-// Postmark reports mail to a suppressed address only if the server has EnableSmtpApiErrorHooks.
+// SpamComplaint. It stores each report on the message's record; see outbox.RecordReport. It ignores
+// auto-replies, and bounces after which Postmark keeps trying. Duplicate webhooks have no effect.
+// Do not let Postmark include the content of emails, because a webhook of more than 1 MiB is
+// rejected. Postmark reports mail to a suppressed address only if the server has
+// EnableSmtpApiErrorHooks.
 //
-// It finds the record by the reference that email/smtp adds to e-mails for smtp.postmarkapp.com,
-// and otherwise by Postmark's MessageID, for a Sender that calls the API and returns this id.
+// It finds the record by the reference that email/smtp adds to emails for smtp.postmarkapp.com, and
+// otherwise by Postmark's MessageID, for a Sender that calls the API and returns this ID.
 //
-// The handler responds with
+// The handler responds with:
 //
-//   - 200 if the report is stored or irrelevant, or about an e-mail that is not from this outbox;
+//   - 200 if the report is stored or irrelevant, or about an email that is not from this outbox;
 //   - 400 if the body is not an event;
 //   - 401 if the username or the password is missing or wrong;
-//   - 500 if the database fails, so that Postmark tries again.
+//   - 500 if the database fails, so that Postmark retries.
 //
 // If cfg is invalid, StatusHandler returns an [outbox.ErrInvalid] that lists every problem.
 func StatusHandler(cfg StatusConfig) (http.Handler, error) {

@@ -1,29 +1,29 @@
-// Package resend sends e-mails through the HTTP API of Resend (https://resend.com) and receives its
-// delivery reports. [New] returns the sender for email.New, and [StatusHandler] the endpoint for
-// Resend's webhooks:
+// Package resend sends emails through Resend's HTTP API (https://resend.com) and receives its
+// delivery reports. [New] returns a sender for email.New, and [StatusHandler] returns the endpoint
+// for Resend's webhooks:
 //
 //	sender, err := resend.New(resend.Config{APIKey: key})
 //	transport, err := email.New(email.Config{From: from, Render: render, Sender: sender})
 //
 // # Duplicates
 //
-// If several e-mails without attachments are due, up to 100 share a request, unless a Rate or
-// another setting that [outbox.BatchConfig].Keyed names is in the way.
+// If several emails without attachments are due, up to 100 are sent in one request, subject to the
+// conditions in [outbox.BatchConfig].Keyed.
 //
-// Every attempt at the same e-mails sends the same body and the same Idempotency-Key, so Resend
-// recognises a repeat and sends nothing. [outbox.BatchKey] says when that is not possible.
+// Every attempt at the same emails sends the same body and Idempotency-Key, so Resend detects the
+// duplicate and sends nothing. See [outbox.BatchKey] for the limits of this guarantee.
 //
-// Resend forgets keys after 24 hours. An attempt more than [KeyWindow] after one whose outcome is
-// unknown could therefore send the e-mail twice. Such an attempt is not made. The message ends as
-// rejected with idempotency_conflict/key_window_passed, and a person has to decide. This can happen
-// in an outage of a day, because the default retries last longer.
+// Resend forgets keys after 24 hours, so a retry more than [KeyWindow] after an attempt with an
+// unknown outcome could send the email twice. The sender does not make that retry. It rejects the
+// message with idempotency_conflict/key_window_passed, for an operator to resolve. This can happen
+// during a day-long outage, because the default retries last longer than that.
 //
 // # Limits
 //
-// Attachments of more than [MaxAttachments] bytes in base64 are refused with
-// payload/attachment_too_large. Resend limits the requests of a team, and tells the limit in the
-// header ratelimit-limit of each response. Set TopicConfig.Rate to slightly less, because it
-// applies to all processes together.
+// Attachments larger than [MaxAttachments] bytes in base64 are rejected with
+// payload/attachment_too_large. Resend limits the request rate per team and reports the limit in
+// the ratelimit-limit header of each response. Set TopicConfig.Rate slightly lower, because the
+// limit applies across all processes.
 package resend
 
 import (
@@ -41,18 +41,18 @@ import (
 	"github.com/gorm-outbox/outbox/transports/internal/provider"
 )
 
-// DefaultBaseURL is the address of Resend's API.
+// DefaultBaseURL is the base URL of Resend's API.
 const DefaultBaseURL = "https://api.resend.com"
 
-// KeyWindow is how long an idempotency key is relied upon after an attempt whose outcome is
-// unknown. It is Resend's 24 hours minus a margin for clock differences and for the attempt itself.
+// KeyWindow is how long the sender trusts an idempotency key after an attempt with an unknown
+// outcome. It is Resend's 24 hours, minus a margin for clock skew and for the attempt itself.
 const KeyWindow = 23 * time.Hour
 
 // TagName is the name of the tag that identifies the record in webhooks. Its value is
 // Delivery.Reference.
 const TagName = "outbox"
 
-// MaxAttachments is the maximum total size of the attachments of an e-mail in base64, in bytes. It
+// MaxAttachments is the maximum total size of the attachments of an email in base64, in bytes. It
 // is 40 MB, which is 30 MB of files.
 const MaxAttachments = 40_000_000
 
@@ -61,9 +61,9 @@ const maxKey = 256
 
 // Config configures the sender. Only APIKey is required.
 type Config struct {
-	// APIKey is the API key of the account, "re_…". It needs the permission to send.
+	// APIKey is the account's API key ("re_…"). It needs permission to send.
 	APIKey string
-	// BaseURL is the address of the API. It must use https, except on loopback. Empty means
+	// BaseURL is the API's base URL. It must use https, except on loopback. Empty means
 	// [DefaultBaseURL].
 	BaseURL string
 	// Client makes the requests. New uses a copy that follows no redirects. Nil means a client with
@@ -77,10 +77,10 @@ type Config struct {
 // Failures are classified by Resend's error name, or by the HTTP status if the name is missing or
 // unknown:
 //
-//   - A refused message is a permanent failure.
-//   - A fault of the account or the configuration is transient, because it affects every message.
-//     The wait is at least a minute for a refused key, an unverified domain or a wrong BaseURL, and
-//     at least an hour for an exhausted daily or monthly quota.
+//   - A rejected message is a permanent failure.
+//   - An account or configuration problem is transient, because it affects every message. The delay
+//     is at least a minute for an invalid key, an unverified domain or a wrong BaseURL, and at
+//     least an hour for an exhausted daily or monthly quota.
 //   - If a connection was made but no response arrived, the outcome is unknown.
 func New(cfg Config) (email.Sender, error) {
 	var problems []error

@@ -11,10 +11,11 @@ import (
 	"gorm.io/gorm"
 )
 
-// Consumer is the consumer name under which webhooks were remembered. It is in the markers that
-// outbox.PurgeConsumed deletes.
+// Consumer is the consumer name under which earlier versions stored inbox rows for webhooks.
+// outbox.PurgeConsumed deletes those rows.
 //
-// Deprecated: [StatusHandler] does not remember webhooks, because a repeated one changes nothing.
+// Deprecated: [StatusHandler] no longer stores inbox rows, because duplicate webhooks have no
+// effect.
 const Consumer = "resend"
 
 // StatusConfig configures a [StatusHandler]. DB and Secrets are required.
@@ -22,29 +23,29 @@ type StatusConfig struct {
 	// DB is the database that contains the outbox.
 	DB *gorm.DB
 	// Secrets are the signing secrets of the webhook endpoint, "whsec_…". A signature must match
-	// one of them. While a secret is being replaced, set both the old and the new one.
+	// one of them. While rotating a secret, set both the old and the new one.
 	Secrets []string
-	// Plugin selects the outbox if DB contains several. Nil means the only one.
+	// Plugin selects the outbox if DB has several. It may be nil if there is only one.
 	Plugin *outbox.Plugin
 	// OnError, if not nil, is called with the cause of every response with status 500. The error
 	// may contain private data.
 	OnError func(context.Context, error)
-	// Logger logs why a report was not recorded, without its content. Nil means no logging.
+	// Logger logs why a report was not recorded, without its content. If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// StatusHandler returns the endpoint for Resend's webhooks, which report what happened to an e-mail
+// StatusHandler returns the endpoint for Resend's webhooks, which report what happened to an email
 // after Resend accepted it. The handler verifies the signature, and stores the report on its
 // record; see outbox.RecordReport. It stores email.delivered, email.bounced and email.complained,
-// and stores email.failed and email.suppressed as failed. A repeated webhook changes nothing.
+// and stores email.failed and email.suppressed as failed. Duplicate webhooks have no effect.
 //
-// The handler responds with
+// The handler responds with:
 //
-//   - 200 if the report is stored, or if the webhook is another event or about an e-mail that is
-//     not from this outbox;
+//   - 200 if the report is stored, or if the webhook is another event or about an email that is not
+//     from this outbox;
 //   - 400 if the body is not an event;
 //   - 401 if the signature is missing, wrong or older than five minutes;
-//   - 500 if the database fails, so that Resend tries again.
+//   - 500 if the database fails, so that Resend retries.
 //
 // If cfg is invalid, StatusHandler returns an [outbox.ErrInvalid] that lists every problem.
 func StatusHandler(cfg StatusConfig) (http.Handler, error) {

@@ -1,5 +1,5 @@
-// Package sendgrid receives the delivery reports of Twilio SendGrid. E-mails are sent through it
-// with package email/smtp.
+// Package sendgrid receives delivery reports from Twilio SendGrid. Use package email/smtp to send
+// through it.
 package sendgrid
 
 import (
@@ -23,31 +23,31 @@ type StatusConfig struct {
 	// DB is the database that contains the outbox.
 	DB *gorm.DB
 	// VerificationKeys are the public keys of signed event webhooks, as SendGrid shows them. A
-	// signature must match one of them. While a key is being replaced, set both.
+	// signature must match one of them. While rotating a key, set both.
 	VerificationKeys []string
-	// Plugin selects the outbox if DB contains several. Nil means the only one.
+	// Plugin selects the outbox if DB has several. It may be nil if there is only one.
 	Plugin *outbox.Plugin
 	// OnError, if not nil, is called with the cause of every response with status 500. The error
 	// may contain private data.
 	OnError func(context.Context, error)
-	// Logger logs why a report was not recorded, without its content. Nil means no logging.
+	// Logger logs why a report was not recorded, without its content. If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
 // StatusHandler returns the endpoint for SendGrid's event webhook, which must be signed. It stores
-// each report on its record; see outbox.RecordReport. It stores the events delivered, bounce and
-// spamreport, and stores dropped as failed.
+// each report on the message's record; see outbox.RecordReport. It stores the events delivered,
+// bounce and spamreport, and stores dropped as failed.
 //
-// It finds the record by the reference that email/smtp adds to e-mails for smtp.sendgrid.net, and
+// It finds the record by the reference that email/smtp adds to emails for smtp.sendgrid.net, and
 // otherwise by the Message-ID.
 //
-// The handler responds with
+// The handler responds with:
 //
-//   - 200 if all reports are stored or irrelevant, or about e-mails that are not from this outbox;
+//   - 200 if all reports are stored or irrelevant, or about emails that are not from this outbox;
 //   - 400 if the body is not a list of events;
-//   - 401 if the signature is missing or wrong. Signatures do not expire, because a repeated
-//     webhook changes nothing;
-//   - 500 if the database fails, so that SendGrid tries again.
+//   - 401 if the signature is missing or wrong. Signatures do not expire, because duplicates have
+//     no effect;
+//   - 500 if the database fails, so that SendGrid retries.
 //
 // If cfg is invalid, StatusHandler returns an [outbox.ErrInvalid] that lists every problem.
 func StatusHandler(cfg StatusConfig) (http.Handler, error) {

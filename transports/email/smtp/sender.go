@@ -14,8 +14,7 @@ import (
 // patience limits the duration of Send, for a context without a deadline.
 const patience = 5 * time.Minute
 
-// Sender sends e-mails through one mail account. It implements [email.Sender]. Create it with
-// [New].
+// Sender sends emails through one mail account. It implements [email.Sender]. Create it with [New].
 type Sender struct {
 	cfg       Config
 	pool      *pool
@@ -24,9 +23,9 @@ type Sender struct {
 
 var _ email.Sender = (*Sender)(nil)
 
-// Send sends one e-mail, over an idle connection or a new one, and returns its id: the one that
-// Amazon SES has given it, and otherwise its Message-ID. If the idle connection turns out to be
-// lost, Send opens a new one in the same call, because nothing has been accepted over the lost one.
+// Send sends one email over an idle or new connection. It returns the ID that Amazon SES assigned
+// or, for other servers, the Message-ID. If the idle connection turns out to be dead, Send opens a
+// new one within the same call, because the server cannot have accepted anything.
 func (s *Sender) Send(ctx context.Context, e email.Email) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -59,9 +58,9 @@ func providerID(receipt string) string {
 	return ""
 }
 
-// Close closes the idle connections. E-mails in progress are finished, and their connections closed
-// afterwards. Later calls of Send fail with network/closed. Close takes at most a second, always
-// returns nil, and may be called again.
+// Close closes idle connections. Emails in flight are allowed to finish, and their connections are
+// then closed. Later calls to Send fail with network/closed. Close takes at most a second, always
+// returns nil, and is safe to call more than once.
 func (s *Sender) Close() error {
 	quit(s.pool.drain(true))
 	return nil

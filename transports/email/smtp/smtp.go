@@ -1,4 +1,4 @@
-// Package smtp sends e-mails through a mail server, with github.com/wneessen/go-mail. [New] returns
+// Package smtp sends emails through a mail server, with github.com/wneessen/go-mail. [New] returns
 // the sender for email.New:
 //
 //	sender, err := smtp.New(smtp.Config{Host: host, Username: username, Password: password})
@@ -6,25 +6,25 @@
 //
 // # Duplicates
 //
-// SMTP has no idempotency keys. If the server's final reply is lost, the e-mail is sent again and
-// may arrive twice. All copies have the same Message-ID, which is derived from the provider key.
-// Some mailboxes use it to keep only one copy. There is no other protection, so set
+// SMTP has no idempotency keys. If the server's final reply is lost, the email is sent again and
+// may arrive twice. Duplicates have the same Message-ID, which is derived from the provider key.
+// Some mail services use it to discard duplicates. There is no other protection, so set
 // TopicConfig.AtMostOnce for topics where a duplicate is worse than a loss.
 //
-// The outbox stores the Message-ID as the external id. Amazon SES replaces the Message-ID, so the
-// outbox stores the id that SES returns, and the copies of an e-mail are not recognisable.
+// The outbox stores the Message-ID as the external ID. Amazon SES replaces the Message-ID, so the
+// outbox stores the ID that SES returns, and duplicates cannot be recognized.
 //
 // # Delivery reports
 //
-// Packages email/ses, email/sendgrid, email/postmark and email/mailgun receive the reports of these
-// providers. SendGrid and Postmark return a header that the sender adds if Host is theirs:
-// X-SMTPAPI or X-PM-Metadata-outbox. If a template sets X-SMTPAPI itself, it must contain the
-// unique argument "outbox" with the value of Delivery.Reference.
+// Packages email/ses, email/sendgrid, email/postmark and email/mailgun receive these providers'
+// delivery reports. SendGrid and Postmark echo a header that the sender adds when Host is one of
+// their servers: X-SMTPAPI or X-PM-Metadata-outbox. If a template sets X-SMTPAPI itself, it must
+// contain the unique argument "outbox" with the value of Delivery.Reference.
 //
 // # Access tokens
 //
-// Exchange Online and Gmail accept access tokens instead of a password. They live for about an
-// hour, so the sender asks for one at each login:
+// Exchange Online and Gmail accept access tokens instead of a password. Tokens last about an hour,
+// so the sender requests one at each login:
 //
 //	tokens := credentials.TokenSource(ctx) // of golang.org/x/oauth2
 //	sender, err := smtp.New(smtp.Config{
@@ -40,19 +40,19 @@
 //
 // # Connections
 //
-// Connections are reused, with RSET between e-mails. There are at most MaxConns of them. A
-// connection is closed after MaxMails e-mails, after ten minutes, or when it has been idle for
+// Connections are reused, with RSET between emails. There are at most MaxConns of them. A
+// connection is closed after MaxMails emails, after ten minutes, or when it has been idle for
 // IdleTimeout. If a connection was lost while it was idle, the same attempt opens a new one. Call
 // Close after the Processor has stopped.
 //
 // # Addresses
 //
-// A domain that is not ASCII is sent in its ASCII form, xn--…, which every server accepts. A local
-// part that is not ASCII requires a server with SMTPUTF8.
+// A non-ASCII domain is sent in its ASCII form, xn--…, which every server accepts. A non-ASCII
+// local part requires a server with SMTPUTF8.
 //
 // # Attachments
 //
-// Attachments are sent in base64. Those with a ContentID are embedded in the HTML. The e-mail nests
+// Attachments are sent in base64. Those with a ContentID are embedded in the HTML. The email nests
 // multipart/mixed, multipart/related and multipart/alternative, and omits the levels that it does
 // not need.
 package smtp
@@ -110,44 +110,42 @@ type Config struct {
 	// TLS selects how the connection is encrypted. Empty means [StartTLS].
 	TLS TLSMode
 	// TLSConfig configures the TLS handshake. New copies it. Nil means TLS 1.2 or newer and the
-	// root certificates of the system.
+	// system's root certificates.
 	TLSConfig *tls.Config
 	// Username and Password are the credentials. Empty means no authentication. With [NoTLS],
-	// credentials are refused unless the server is on this machine.
+	// credentials are rejected unless the server is on this machine.
 	Username, Password string
-	// Token returns a valid access token for [XOAuth2], which replaces Password. It is called
-	// before each login, from several goroutines, because tokens live for about an hour. The token
-	// source of golang.org/x/oauth2 caches them. After an error the message waits as for a refused
-	// login.
-	// Nil means that Password is used.
+	// Token, if set, returns an access token for [XOAuth2] to use instead of Password. Tokens last
+	// about an hour, so it is called before each login and must be safe for concurrent use. A
+	// TokenSource from golang.org/x/oauth2 caches tokens. An error is handled like a failed login.
 	Token func(ctx context.Context) (string, error)
 	// Mechanism is the authentication mechanism. Empty means [XOAuth2] with a Token, and otherwise
 	// the best one that the server offers.
 	Mechanism Mechanism
-	// BounceAddress is the address to which mail servers send bounces, without a name. It is the
-	// envelope sender and becomes the header Return-Path. Empty means the sender's address. Large
-	// providers replace it by their own.
+	// BounceAddress is the bare address that mail servers send bounces to. It is the envelope
+	// sender and becomes the Return-Path header. Defaults to the From address. Large providers
+	// replace it with their own.
 	BounceAddress string
-	// Hello is the client's name in EHLO. Empty means the host name of the machine if it has a dot,
-	// and otherwise the address of the connection.
+	// Hello is the client name sent in EHLO. Defaults to the machine's host name if that contains a
+	// dot, and otherwise to the connection's address.
 	Hello string
 	// Dial opens a connection. Nil means a [net.Dialer].
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// MaxConns is the maximum number of connections. Zero means [DefaultMaxConns], which is what
-	// Exchange Online allows per account. If the server refuses a connection as one too many, the
-	// sender uses fewer for ten minutes. If no connection becomes free before the context ends, the
+	// MaxConns is the maximum number of connections. Defaults to [DefaultMaxConns], which is
+	// Exchange Online's limit per account. If the server reports too many connections, the sender
+	// uses fewer for ten minutes. If no connection becomes free before the context is done, the
 	// attempt is not counted.
 	MaxConns int
-	// MaxMails is the maximum number of e-mails per connection. Zero means [DefaultMaxMails], and 1
-	// disables reuse. Some servers close a connection after a hundred e-mails.
+	// MaxMails is the maximum number of emails per connection. Zero means [DefaultMaxMails], and 1
+	// disables reuse. Some servers close a connection after a hundred emails.
 	MaxMails int
 	// IdleTimeout is how long an idle connection is kept. Zero means [DefaultIdleTimeout]. Servers
 	// close idle connections after five minutes (RFC 5321, 4.5.3.2), and sooner when they are busy.
 	IdleTimeout time.Duration
 }
 
-// The defaults of [Config].
+// Defaults for [Config].
 const (
 	DefaultMaxConns    = 3
 	DefaultMaxMails    = 100
@@ -157,35 +155,36 @@ const (
 // New returns a sender. If cfg is invalid, it returns an [outbox.ErrInvalid] that lists every
 // problem.
 //
-// Failures are classified by the server's reply code, its enhanced status code (RFC 3463) and its
-// text. A message is rejected only if the reply is certainly about its recipient or its content,
-// for example 550 5.1.1 or 552 5.3.4. All other refusals are transient, because providers use them
-// for faults of the account and the sender, which affect every message:
+// Failures are classified by the server's reply code, enhanced status code (RFC 3463) and reply
+// text. A message is rejected only if the reply is clearly about its recipient or content, such as
+// 550 5.1.1 or 552 5.3.4. All other error replies are transient, because providers use them for
+// account and sender problems that affect every message:
 //
-//   - a refusal of the login, the sender, the relay or the name in EHLO, and any that is not known
-//     here: credentials, with a wait of a minute. The attempts count;
-//   - a limit of the account: rate_limited, with a wait of a minute for a rate, five minutes for a
-//     policy against the client, and an hour for a quota;
-//   - a refusal before the login, such as a greeting with 554: network.
+//   - A refused login, sender, relay or EHLO name, or any unrecognized refusal, has the category
+//     credentials and is retried after a minute. The attempt counts.
+//   - An account limit has the category rate_limited and is retried after a minute for a rate
+//     limit, five minutes for a policy block on the client, or an hour for a quota.
+//   - A refusal before login, such as a 554 greeting, has the category network.
 //
-// A reply with 4yz to RCPT TO, or after it, delays only its own message, and the attempt counts. If
-// the next recipient gets the same reply, it is due to the server: network. An e-mail that is one
-// too many at the same time is tried again after five seconds, and the attempt does not count.
+// A 4yz reply to RCPT TO or a later command delays only that message, and the attempt counts. If
+// the next recipient gets the same reply, the server is at fault and the category is network. An
+// email refused for exceeding a concurrency limit is retried after five seconds, and the attempt
+// does not count.
 //
-// An address whose local part is not ASCII fails at a server without SMTPUTF8:
+// On a server without SMTPUTF8, an address with a non-ASCII local part fails:
 //
-//   - the recipient with number/smtputf8_missing;
-//   - the reply address with template/reply_to_smtputf8_missing;
-//   - the recipient of a copy with template/copy_smtputf8_missing;
-//   - the sender with credentials/from_smtputf8_missing, which is transient, because the sender is
-//     the same for every message.
+//   - for the recipient, with number/smtputf8_missing;
+//   - for the reply address, with template/reply_to_smtputf8_missing;
+//   - for a Cc or Bcc address, with template/copy_smtputf8_missing;
+//   - for the sender, with credentials/from_smtputf8_missing, which is transient because the sender
+//     is the same for every message.
 //
-// A header line of more than 998 bytes that cannot be folded fails with template/header_too_long. A
-// subject or a name can always be folded.
+// A header line longer than 998 bytes that cannot be folded fails with template/header_too_long.
+// Subjects and display names can always be folded.
 //
-// A greylisted recipient (450 4.2.0, or 450 or 451 with a text that says so) waits five minutes. An
-// unreachable server and a lost connection are transient. The outcome is unknown only if the
-// connection was lost after the end of the e-mail had been written.
+// A greylisted recipient (450 4.2.0, or a 450 or 451 reply that mentions greylisting) is retried
+// after five minutes. An unreachable server and a lost connection are transient. The outcome is
+// unknown only if the connection is lost after the whole email was written.
 func New(cfg Config) (*Sender, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.problems(); err != nil {
