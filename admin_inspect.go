@@ -105,8 +105,7 @@ func (in *installation) list(db *gorm.DB, o ListOptions) ([]Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	var records []Record
-	err = in.store.List(db, &records, selection, after, o.Filter.Limit, o.Reveal)
+	records, err := store.List[Record](in.store, db, selection, after, o.Filter.Limit, o.Reveal)
 	return records, wrap("list", err)
 }
 
@@ -212,9 +211,10 @@ func (in *installation) search(
 	if o.Filter.MessageID != "" {
 		o.Filter.Limit = 1
 	}
-	to, err := in.store.Search(
-		db, &found.Records, selection, o.After.ID, o.Filter.Limit, o.Reveal, searchFor,
+	records, to, err := store.Search[Record](
+		in.store, db, selection, o.After.ID, o.Filter.Limit, o.Reveal, searchFor,
 	)
+	found.Records = records
 	switch n := len(found.Records); {
 	case n > 0 && o.Filter.MessageID != "": // no other record has it
 	case n == o.Filter.Limit:
@@ -234,7 +234,9 @@ func (in *installation) searchIndex(
 	if err != nil {
 		return found, err
 	}
-	err = in.store.List(db, &found.Records, selection, after, o.Filter.Limit, o.Reveal)
+	found.Records, err = store.List[Record](
+		in.store, db, selection, after, o.Filter.Limit, o.Reveal,
+	)
 	if n := len(found.Records); n == o.Filter.Limit {
 		found.Next = found.Records[n-1]
 	}

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -17,45 +16,45 @@ type Position struct {
 	DeadAt time.Time // only for lists in the order of the index of dead records
 }
 
-// List reads a page of records into dest, a pointer to a slice of the GORM model. The records have
-// the order of the index that contains them. With reveal, List also reads the columns that may
-// contain private data.
-func (s *Store) List(
-	db *gorm.DB, dest any, f Filter, after Position, limit int, reveal bool,
-) error {
+// List returns a page of records as the GORM model R. They have the order of the index that
+// contains them. With reveal, List also reads the columns that may contain private data.
+func List[R any](
+	s *Store, db *gorm.DB, f Filter, after Position, limit int, reveal bool,
+) (page []R, err error) {
 	db = Session(db.Statement.Context, db)
 	terms := append(s.conditions(f), s.behind(f, after)...)
 	switch {
 	case f.Unfinished():
-		return s.listUnfinished(db, dest, terms, limit, reveal)
+		err = s.listUnfinished(db, &page, terms, limit, reveal)
+		return page, err
 	case f.Unsent():
-		return s.listUnsent(db, dest, f, terms, after, limit, reveal)
+		walk := s.newestDead(f)
+		if after.ID != 0 {
+			walk.at, walk.id = s.engine.param(after.DeadAt), after.ID
+		}
+		err = s.eachDead(db, f, walk, func(part []condition) (enough bool, err error) {
+			query := s.where(db, append(part, terms...)).Select(s.visible(reveal))
+			page, err = fill(page, limit, query.Order("dead_at DESC, id DESC"))
+			return len(page) == limit, err
+		})
+		return page, err
 	}
 	bounds, err := s.idBounds(db, f)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	page := s.where(db, append(terms, bounds...)).Select(s.visible(reveal))
-	return page.Order("id DESC").Limit(limit).Find(dest).Error
+	query := s.where(db, append(terms, bounds...)).Select(s.visible(reveal))
+	return fill(page, limit, query.Order("id DESC"))
 }
 
-// listUnsent reads a page in the order of the index of dead records.
-func (s *Store) listUnsent(
-	db *gorm.DB, dest any, f Filter, terms []condition, after Position, limit int, reveal bool,
-) error {
-	walk := s.newestDead(f)
-	if after.ID != 0 {
-		walk.at = s.engine.param(after.DeadAt)
-		walk.id = after.ID
+// fill appends the records of a query to a page until it has limit records.
+func fill[R any](page []R, limit int, query *gorm.DB) ([]R, error) {
+	var more []R
+	err := query.Limit(limit - len(page)).Find(&more).Error
+	if page == nil {
+		return more, err
 	}
-	page := reflect.ValueOf(dest).Elem()
-	return s.eachDead(db, f, walk, func(part []condition) (enough bool, err error) {
-		more := reflect.New(page.Type())
-		err = s.where(db, append(part, terms...)).Select(s.visible(reveal)).
-			Order("dead_at DESC, id DESC").Limit(limit - page.Len()).Find(more.Interface()).Error
-		page.Set(reflect.AppendSlice(page, more.Elem()))
-		return page.Len() == limit, err
-	})
+	return append(page, more...), err
 }
 
 // listUnfinished reads a page in the order of the claim index. Records with ordering keys are not

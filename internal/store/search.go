@@ -1,7 +1,6 @@
 package store
 
 import (
-	"reflect"
 	"slices"
 	"time"
 
@@ -21,30 +20,26 @@ type Found struct {
 	Since time.Time // time of enqueue of the oldest record that was searched, if some are left
 }
 
-// Search reads the selected records with ids below before into dest, newest first, until it has
-// limit records or has searched for as long as patience, which it exceeds by a step at most. A
-// before of zero begins with the newest record.
-func (s *Store) Search(
-	db *gorm.DB, dest any, f Filter, before int64, limit int, reveal bool, patience time.Duration,
-) (found Found, err error) {
+// Search returns the selected records with ids below before as the GORM model R, newest first. It
+// stops when it has limit records or has searched for as long as patience, which it exceeds by one
+// step at most. A before of zero begins with the newest record.
+func Search[R any](
+	s *Store, db *gorm.DB, f Filter, before int64, limit int, reveal bool, patience time.Duration,
+) (page []R, found Found, err error) {
 	db = Session(db.Statement.Context, db)
 	began := time.Now()
-	page := reflect.ValueOf(dest).Elem()
 	found.Next, err = s.descend(db, f, before, func(part []condition) (enough bool, err error) {
-		more := reflect.New(page.Type())
-		err = s.where(db, part).Select(s.visible(reveal)).Order("id DESC").
-			Limit(limit - page.Len()).Find(more.Interface()).Error
-		page.Set(reflect.AppendSlice(page, more.Elem()))
-		return page.Len() == limit || time.Since(began) > patience, err
+		page, err = fill(page, limit, s.where(db, part).Select(s.visible(reveal)).Order("id DESC"))
+		return len(page) == limit || time.Since(began) > patience, err
 	})
 	if err != nil || found.Next == 0 {
-		return found, err
+		return page, found, err
 	}
 	var at instant
 	err = s.where(db, []condition{{"id >= ?", []any{found.Next}}}).Order("id").Limit(1).
 		Select(s.engine.exact("created_at")).Row().Scan(&at)
 	found.Since = at.UTC()
-	return found, err
+	return page, found, err
 }
 
 // descend calls read with terms that select the records of a filter in a range of ids, and goes on
