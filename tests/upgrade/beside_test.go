@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -9,32 +10,80 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
+	"gorm.io/driver/mysql"
+	"gorm.io/driver/postgres"
+	"gorm.io/gorm"
 )
 
-// TestWorkersOfTwoReleasesShareATable is what happens during a deploy: processes of this release
-// have migrated the table, and those of the release before it still deliver.
+// TestWorkersOfTwoReleasesShareATable is what happens during a deploy: a process of this release
+// migrates the table while one of an earlier release enqueues and delivers, and then both deliver.
 func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"be76d6c", "4f0f208"} {
-		t.Run(commit, func(t *testing.T) { shareATable(t, commit) })
+	rig.Long(t, "builds of earlier releases")
+	for commit, engines := range map[string][]string{
+		"e405c32": {"postgres", "sqlite"},
+		"be76d6c": {"postgres", "mariadb", "sqlite"},
+		"4f0f208": {"postgres", "mariadb", "sqlite"},
+	} {
+		t.Run(commit, func(t *testing.T) {
+			program := buildEarlier(t, commit)
+			for _, engine := range engines {
+				t.Run(engine, func(t *testing.T) { shareATable(t, program, engine, commit != "e405c32") })
+			}
+		})
 	}
 }
 
-func shareATable(t *testing.T, commit string) {
-	rig.Long(t, "a build of an earlier release")
-	program := buildEarlier(t, commit)
-	r := rig.New(t)
-	journal := rig.NewJournal(t)
-	earlier := exec.CommandContext(t.Context(), program, r.DSN, journal.Path())
+// emptyDatabase returns a new database of an engine and its DSN.
+func emptyDatabase(t *testing.T, engine string) (db *gorm.DB, dsn string) {
+	open := sqlite.Open
+	switch engine {
+	case "postgres":
+		open, dsn = postgres.Open, rig.CreateDatabase(t)
+	case "mariadb":
+		open, dsn = mysql.Open, rig.MariaDBDSN(t)
+	default:
+		dsn = rig.SQLiteDSN(filepath.Join(t.TempDir(), "app.db"))
+	}
+	return rig.OpenGorm(t, open(dsn), gorm.Config{}), dsn
+}
+
+// startEarlier starts the program and waits for its first delivery. The returned function stops it,
+// and requires that it has logged no problem.
+func startEarlier(t *testing.T, program string, args ...string) (stop func()) {
+	earlier := exec.CommandContext(t.Context(), program, args...)
 	var complaints bytes.Buffer
 	earlier.Stderr = &complaints
 	input, err := earlier.StdinPipe()
 	require.NoError(t, err)
+	output, err := earlier.StdoutPipe()
+	require.NoError(t, err)
 	require.NoError(t, earlier.Start())
-	stop := r.Start(r.Processor(r.Open(), outbox.ProcessorConfig{
+	stop = func() {
+		require.NoError(t, input.Close())
+		require.NoError(t, earlier.Wait(), &complaints)
+		require.Empty(t, complaints.String())
+	}
+	if !bufio.NewScanner(output).Scan() {
+		stop()
+		t.FailNow()
+	}
+	return stop
+}
+
+// shareATable uses ordering keys and idempotency keys only if the earlier release treats them as
+// this one does.
+func shareATable(t *testing.T, program, engine string, withKeys bool) {
+	db, dsn := emptyDatabase(t, engine)
+	journal := rig.NewJournal(t)
+	stopEarlier := startEarlier(t, program, db.Name(), dsn, journal.Path())
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	r := &rig.Rig{TB: t, DB: db}
+	stop := r.Start(r.Processor(db, outbox.ProcessorConfig{
 		Transports: rig.Only(journal.Transport("today", providerKey).Send), BatchSize: 5,
 	}))
 
@@ -42,9 +91,10 @@ func shareATable(t *testing.T, commit string) {
 	keys := map[int64]string{}
 	r.Await("both have delivered", func() bool {
 		for i := range 20 {
-			m := outbox.Message{
-				Topic: rig.Orders, OrderingKey: []string{"", "order:1", "order:2", "order:3"}[i%4],
-				IdempotencyKey: fmt.Sprint(len(receipts)),
+			m := outbox.Message{Topic: rig.Orders}
+			if withKeys {
+				m.OrderingKey = []string{"", "order:1", "order:2", "order:3"}[i%4]
+				m.IdempotencyKey = fmt.Sprint(len(receipts))
 			}
 			receipt := rig.Enqueue(t, r.DB, m)[0]
 			receipts = append(receipts, receipt)
@@ -56,20 +106,21 @@ func shareATable(t *testing.T, commit string) {
 		}
 		return len(by) == 2
 	})
-	r.Await("all are sent", func() bool { return r.Count("status <> 'sent'") == 0 })
+	last := receipts[len(receipts)-1].ID
+	r.Await("all are sent", func() bool { return r.Count("status <> 'sent' AND id <= ?", last) == 0 })
 	stop()
-	require.NoError(t, input.Close())
-	require.NoError(t, earlier.Wait())
-	require.Empty(t, complaints.String())
+	stopEarlier()
 	journal.RequireOnceEach(t, receipts)
 	for _, record := range r.Records() {
-		require.Equal(t, record.MessageID, *record.ExternalID, "each worker has its own provider key")
+		if record.Topic == rig.Orders {
+			require.Equal(t, record.MessageID, *record.ExternalID, "the provider key of either worker")
+		}
 	}
-	last := map[string]int64{}
+	latest := map[string]int64{}
 	for _, e := range journal.Events(t) {
 		if key := keys[e.ID]; key != "" && e.Begin {
-			require.Greater(t, e.ID, last[key], "the order of %s", key)
-			last[key] = e.ID
+			require.Greater(t, e.ID, latest[key], "the order of %s", key)
+			latest[key] = e.ID
 		}
 	}
 }

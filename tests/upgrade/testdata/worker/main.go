@@ -1,45 +1,62 @@
-// Command worker delivers messages with the outbox of an earlier release, until its standard input
-// ends. It stores their provider keys as external ids. Its arguments are the DSN of a PostgreSQL
-// database and the path of a rig.Journal.
+// Command worker is a process of an earlier release. It creates the outbox, and enqueues and
+// delivers messages until its standard input ends. It prints a line after its first delivery.
+// Its arguments are the name of a GORM dialect, a DSN and the path of a rig.Journal.
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"sync"
+	"time"
 
+	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
+	"gorm.io/driver/mysql"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
+	"gorm.io/gorm/logger"
 )
 
+var dialects = map[string]func(string) gorm.Dialector{
+	"postgres": postgres.Open, "mysql": mysql.Open, "sqlite": sqlite.Open,
+}
+
 func main() {
-	if err := run(os.Args[1], os.Args[2]); err != nil {
+	if err := run(dialects[os.Args[1]](os.Args[2]), os.Args[3]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(dsn, path string) error {
+func run(dialector gorm.Dialector, path string) error {
 	journal, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	db, err := gorm.Open(postgres.Open(dsn))
+	db, err := gorm.Open(dialector, &gorm.Config{Logger: logger.Discard})
 	if err != nil {
 		return err
 	}
-	if err := db.Use(outbox.Plugin{SkipMigrate: true}); err != nil {
+	if err := db.Use(outbox.Plugin{}); err != nil {
 		return err
 	}
-	deliver := func(_ context.Context, d outbox.Delivery) (string, error) {
+	order := func(_ context.Context, d outbox.Delivery) (string, error) {
 		_, err := fmt.Fprintf(journal, "begin %d earlier\nend %d earlier\n", d.ID, d.ID)
 		return d.ProviderKey, err
 	}
+	ready := sync.OnceFunc(func() { fmt.Println("delivering") })
+	own := func(context.Context, outbox.Delivery) (string, error) {
+		ready()
+		return "", nil
+	}
 	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		Transports: map[string]outbox.Transport{"orders": outbox.TransportFunc(deliver)},
-		BatchSize:  5,
+		Transports: map[string]outbox.Transport{
+			"orders": outbox.TransportFunc(order), "own": outbox.TransportFunc(own),
+		},
+		BatchSize: 5,
 	})
 	if err != nil {
 		return err
@@ -49,5 +66,19 @@ func run(dsn, path string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		cancel()
 	}()
-	return processor.Run(ctx)
+	enqueued := make(chan error)
+	go func() { enqueued <- enqueue(ctx, db) }()
+	return errors.Join(processor.Run(ctx), <-enqueued)
+}
+
+// enqueue keeps the table busy until ctx ends.
+func enqueue(ctx context.Context, db *gorm.DB) (err error) {
+	for err == nil && ctx.Err() == nil {
+		err = db.Transaction(func(tx *gorm.DB) error {
+			_, err := outbox.Enqueue(tx, outbox.Message{Topic: "own"})
+			return err
+		})
+		<-time.After(10 * time.Millisecond)
+	}
+	return err
 }
