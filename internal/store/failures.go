@@ -65,7 +65,7 @@ func largestFirst(a, b FailureGroup) int {
 }
 
 func (g *FailureGroup) scan(rows *sql.Rows) error {
-	var first, last instant
+	var first, last storedTime
 	err := rows.Scan(
 		&g.Topic, &g.Type, &g.Category, &g.Code, &g.Count, &first, &last, &g.SampleID,
 	)

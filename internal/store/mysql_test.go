@@ -113,9 +113,7 @@ func TestTimesOfMySQLAreUTC(t *testing.T) {
 		"2026-07-01 12:00:00.123456", []byte("2026-07-01 12:00:00.123456"),
 		time.Date(2026, 7, 1, 12, 0, 0, 123456000, madrid), // as the driver has it under loc
 	} {
-		var got utc
-		require.NoError(t, got.Scan(given))
-		require.True(t, want.Equal(got.Time), "%v", got.Time)
+		require.Equal(t, want, timeOrNull(given, true))
 	}
 	require.Equal(t, "2026-07-01 12:00:00.123456", mysql{}.param(want.In(madrid)))
 }

@@ -110,7 +110,7 @@ func intoNumber[T int | int64](field *T) scanner {
 
 func intoTime(field *time.Time) scanner {
 	return func(v any) error {
-		var t instant
+		var t storedTime
 		err := t.Scan(v)
 		*field = t.Time
 		return err

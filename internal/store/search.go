@@ -35,7 +35,7 @@ func Search[R any](
 	if err != nil || found.Next == 0 {
 		return page, found, err
 	}
-	var at instant
+	var at storedTime
 	err = s.where(db, []condition{{"id >= ?", []any{found.Next}}}).Order("id").Limit(1).
 		Select(s.engine.exact("created_at")).Row().Scan(&at)
 	found.Since = at.UTC()

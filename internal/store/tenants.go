@@ -26,7 +26,7 @@ type TenantShare struct {
 func (s *Store) TopTenants(db *gorm.DB, topic string, limit int) (shares TenantShares, err error) {
 	err = collect(Session(db.Statement.Context, db), func(rows *sql.Rows) error {
 		var t TenantShare
-		var since instant
+		var since storedTime
 		err := rows.Scan(&t.TenantID, &t.Messages, &t.Waiting, &shares.Messages, &since)
 		shares.Since = since.UTC()
 		shares.Tenants = append(shares.Tenants, t)

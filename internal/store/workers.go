@@ -240,7 +240,7 @@ func (s *Store) lastAttempts(db *gorm.DB) (map[string]time.Time, error) {
 	last := map[string]time.Time{}
 	err := collect(db, func(rows *sql.Rows) error {
 		var topic string
-		var at instant
+		var at storedTime
 		err := rows.Scan(&topic, &at)
 		last[topic] = at.UTC()
 		return err

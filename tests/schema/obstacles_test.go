@@ -66,3 +66,16 @@ func TestProcessor_WarnsOfAnEncodingThatLacksCharacters(t *testing.T) {
 	require.NoError(t, db.Use(outbox.Plugin{}))
 	require.Contains(t, warnings(t, db), "the encoding of the database is LATIN1")
 }
+
+func TestProcessor_WarnsOfAnInvalidIndex(t *testing.T) {
+	db := rig.NewPostgres(t, gorm.Config{})
+	rig.Exec(t, db, "DROP INDEX outbox_due")
+	rig.Enqueue(t, db, rig.Mail("x"), rig.Mail("y"))
+	require.Error(t, db.Exec("CREATE UNIQUE INDEX CONCURRENTLY outbox_due ON outbox (topic)").Error)
+	require.NoError(t, outbox.Migrate(db))
+	const repair = "REINDEX INDEX CONCURRENTLY outbox_due"
+	require.Contains(t, warnings(t, db), repair)
+	rig.Exec(t, db, "DELETE FROM outbox")
+	rig.Exec(t, db, repair)
+	require.Empty(t, warnings(t, db))
+}

@@ -1,0 +1,106 @@
+package store
+
+import (
+	"database/sql"
+	"database/sql/driver"
+	"reflect"
+	"time"
+
+	"gorm.io/gorm"
+	"gorm.io/gorm/schema"
+)
+
+// prepareFields gives GORM the scanners for the fields of records. They read as NULL what a field
+// cannot hold, so that one row written by SQL fails no list and does not stop the retention.
+func prepareFields(db *gorm.DB, model any) error {
+	parsed := &gorm.Statement{DB: db}
+	if err := parsed.Parse(model); err != nil {
+		return err
+	}
+	for _, field := range parsed.Schema.Fields {
+		if _, done := field.NewValuePool.(converter); done {
+			continue
+		}
+		if convert := converterFor(field, db.Name() == "mysql"); convert != nil {
+			field.NewValuePool = convert
+		}
+	}
+	return nil
+}
+
+// converterFor returns the converter of a field, or nil if it needs none.
+func converterFor(field *schema.Field, mysql bool) converter {
+	switch {
+	case field.IndirectFieldType == schema.TimeReflectType:
+		return func(v any) driver.Value { return timeOrNull(v, mysql) }
+	case field.FieldType == reflect.TypeFor[*int64]():
+		return orNull[int64]
+	case field.FieldType == reflect.TypeFor[*bool]():
+		return orNull[bool]
+	case field.DBName == "history":
+		return func(v any) driver.Value {
+			if v == nil || reflect.New(field.FieldType).Interface().(sql.Scanner).Scan(v) != nil {
+				return "null"
+			}
+			return textOf(v)
+		}
+	}
+	return nil
+}
+
+// timeOrNull converts a time. MySQL stores UTC, which its driver would read in the time zone of the
+// DSN's loc, or return as a string if parseTime is not set.
+func timeOrNull(v any, mysql bool) driver.Value {
+	if t, ok := v.(time.Time); ok && mysql {
+		v = t.Format(mysqlTime)
+	}
+	var t storedTime
+	if _ = t.Scan(v); t.IsZero() {
+		return nil
+	}
+	return t.Time
+}
+
+func orNull[T any](v any) driver.Value {
+	var n sql.Null[T]
+	if n.Scan(v) != nil || !n.Valid {
+		return nil
+	}
+	return n.V
+}
+
+// storedTime scans a time from a record. It is zero for what is not a time or has no JSON form,
+// such as 'infinity' or '0000-00-00'.
+type storedTime struct{ instant }
+
+// Scan implements sql.Scanner. It never fails.
+func (t *storedTime) Scan(v any) error {
+	if t.instant.Scan(v) != nil || t.UTC().Year() < 0 || t.UTC().Year() > 9999 {
+		t.Time = time.Time{}
+	}
+	return nil
+}
+
+// converter turns a value of a driver into one that a field can hold.
+type converter func(v any) driver.Value
+
+// Get implements schema.FieldNewValuePool.
+func (c converter) Get() any { return &converted{convert: c} }
+
+// Put implements schema.FieldNewValuePool.
+func (converter) Put(any) {}
+
+// converted is the scanner of a converter.
+type converted struct {
+	convert converter
+	value   driver.Value
+}
+
+// Scan implements sql.Scanner.
+func (c *converted) Scan(v any) error {
+	c.value = c.convert(v)
+	return nil
+}
+
+// Value implements driver.Valuer. GORM sets the field from it.
+func (c converted) Value() (driver.Value, error) { return c.value, nil }
