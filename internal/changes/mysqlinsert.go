@@ -34,13 +34,16 @@ type batch struct {
 	first, step int64
 }
 
-// marked adds an assignment that changes nothing, and evaluates mark for each existing row.
+// marked adds an assignment that changes nothing, and evaluates mark for each existing row. It is
+// to a column that GORM assigns anyway: MySQL refuses some batches that assign a generated id.
 func (s *statement) marked(set clause.Set, mark clause.Expr) clause.Set {
-	column := clause.Column{Name: slices.Concat(
-		s.stmt.Schema.PrimaryFieldDBNames, s.stmt.Schema.DBNames,
-	)[0]}
+	at := len(set) - 1
+	column := set[at].Column
+	if s.isKey(set[at]) { // the mark must see the new key
+		at++
+	}
 	same := clause.Expr{SQL: "IF(LENGTH(?),?,?)", Vars: []any{mark, column, column}}
-	return append(slices.Clip(set), clause.Assignment{Column: column, Value: same})
+	return slices.Insert(slices.Clone(set), at, clause.Assignment{Column: column, Value: same})
 }
 
 // insertMarked runs an INSERT of a server that cannot return the rows. ON DUPLICATE KEY UPDATE
@@ -121,6 +124,9 @@ func (b *batch) when(names []string, row int) clause.Expr {
 // upsert runs the statement with the mark, and reads the conflicts.
 func (b *batch) upsert(mark clause.Expr) (sql.Result, error) {
 	on := b.onConflict()
+	if len(on.DoUpdates) == 0 { // a clause of the application's own type
+		return nil, errRaw
+	}
 	on.DoUpdates = b.marked(on.DoUpdates, mark)
 	q, err := b.with(on)
 	if err != nil {

@@ -172,6 +172,10 @@ var upserts = map[string]statement{
 		all := []label{{"other", 1}, {"other", 2}}
 		return db.Clauses(clause.OnConflict{UpdateAll: true}).Create(&all), all
 	},
+	"another unique key " + twice: func(db *gorm.DB) (*gorm.DB, any) {
+		all := []gadget{{Code: "n", Count: 1}, {Code: "n", Count: 2}}
+		return db.Clauses(onCode()).Create(&all), all
+	},
 	"a violation of another key": func(db *gorm.DB) (*gorm.DB, any) {
 		on := clause.OnConflict{Columns: columns("id"), DoUpdates: clause.AssignmentColumns([]string{"code"})}
 		all := []gadget{{ID: 8, Code: "n"}, {ID: 1, Code: "b"}}
