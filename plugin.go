@@ -51,6 +51,7 @@ type Plugin struct {
 	MaxAttempts int
 	// MaxPayload is the maximum size of a JSON-encoded payload, in bytes. Defaults to 256 KiB.
 	// Store larger data elsewhere and put a reference to it in the message.
+	// An exponent counts as that many digits, because PostgreSQL writes it out.
 	MaxPayload int
 	// Topics lists the topics that Enqueue accepts. It catches typos, which would otherwise leave a
 	// message waiting for a transport that does not exist. If empty, all topics are accepted.

@@ -102,7 +102,7 @@ func FuzzMarshal(f *testing.F) {
 		if len(text) == 0 {
 			return // null, by definition
 		}
-		got, err := Marshal(json.RawMessage(text), len(text))
+		got, err := Marshal(json.RawMessage(text), len(text)*maxExponent)
 		if !json.Valid(text) {
 			require.Error(t, err)
 			return

@@ -22,7 +22,7 @@ import (
 // A json.RawMessage is checked and returned without a copy. A nil v and a nil json.RawMessage
 // become null. An empty one is refused, because it is what a failed read leaves. A []byte is
 // refused because encoding/json would silently encode it as base64. limit is the largest size of
-// the text in bytes.
+// the text in bytes, in which an exponent counts as that many digits.
 //
 // Marshal cannot detect invalid UTF-8 in a string field with the tag option ",string", because its
 // encoding equals that of a valid string.
@@ -39,6 +39,10 @@ func Marshal(v any, limit int) (json.RawMessage, error) {
 	s := scanner{text: text, encoded: !raw}
 	if err := s.document(); err != nil {
 		return nil, err
+	}
+	if len(text)+s.zeros > limit {
+		return nil, fmt.Errorf("JSON text is over the limit of %d bytes with its exponents "+
+			"written out, as PostgreSQL returns them: send such numbers as strings", limit)
 	}
 	return text, nil
 }

@@ -153,14 +153,13 @@ func TestMarshalRefusesRawJSON(t *testing.T) {
 	}
 }
 
-// PostgreSQL 15 stores 1.1 million times 1e1000 as jsonb and then fails to read
-// it, as it would be over 1 GB of text.
+// PostgreSQL returns 1e1000 as 1001 digits, so a short text can become one of any size.
 func TestMarshalBoundsWrittenOutNumbers(t *testing.T) {
-	most := "[" + strings.Repeat("1e-1000,", maxZeros/1000)
-	_, err := Marshal(json.RawMessage(most+"1e800]"), roomy)
+	text := json.RawMessage("[1e1000,1e-500]")
+	_, err := Marshal(text, len(text)+1500)
 	require.NoError(t, err)
-	_, err = Marshal(json.RawMessage(most+"1e900]"), roomy)
-	requireRefusal(t, err, "numbers with exponents of more than 67108864 in total at byte ")
+	_, err = Marshal(text, len(text)+1499)
+	requireRefusal(t, err, "with its exponents written out")
 }
 
 func TestMarshalGivesNullForNothing(t *testing.T) {

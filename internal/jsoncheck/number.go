@@ -12,11 +12,6 @@ const (
 	maxExponent = 1000
 )
 
-// maxZeros limits the sum of all exponents in a text. PostgreSQL writes exponents of jsonb in full,
-// for example 1e1000 as 1001 digits. It can store a value whose text would exceed 1 GB, but it
-// cannot read it again. 8 MB of such numbers are enough for a row that nobody can read.
-const maxZeros = 1 << 26
-
 func (s *scanner) number() error {
 	start := s.pos
 	count, err := s.significand()
@@ -63,10 +58,6 @@ func (s *scanner) exponent(start int) error {
 			"not every database can store it, send it as a string", maxExponent, start)
 	}
 	s.zeros += magnitude
-	if s.zeros > maxZeros {
-		return fmt.Errorf("numbers with exponents of more than %d in total at byte %d of the JSON "+
-			"text: PostgreSQL writes them out in full, send them as strings", maxZeros, start)
-	}
 	return nil
 }
 
