@@ -308,10 +308,17 @@ func (p Plugin) Redact(db *gorm.DB, o CancelOptions) (int64, error) {
 // personal is like selection, for functions that delete a person's data.
 func (in *installation) personal(f Filter) (store.Filter, error) {
 	selection, err := in.selection(f)
-	if address, err := mail.ParseAddress(f.Recipient); err == nil {
-		selection.Mailbox = address.Address
-	}
+	selection.Mailbox = mailbox(f.Recipient)
 	return selection, err
+}
+
+// mailbox returns the e-mail address in a recipient, or an empty string.
+func mailbox(recipient string) string {
+	address, err := mail.ParseAddress(recipient)
+	if err != nil {
+		return ""
+	}
+	return address.Address
 }
 
 // Remainder counts messages that still have their content, by reason. JSON field names are lower

@@ -144,6 +144,9 @@ type SearchOptions struct {
 	Text string
 	// Recipients also matches Text against recipients. Recipients are personal data, so set it only
 	// for users who may see them.
+	//
+	// An e-mail address matches in any case and with any display name, as it does for [Redact].
+	// No index supports that. Filter.Recipient matches exactly and can use one.
 	Recipients bool
 	// Filter selects the records. Its Limit is the page size, from 1 to 1000, and defaults to 50.
 	Filter Filter
@@ -205,6 +208,7 @@ func (in *installation) search(
 	selection.Named = text
 	selection.NamedMessage = messageID(text)
 	selection.NamedRecipient = o.Recipients
+	selection.NamedMailbox = mailbox(text)
 	if selection.Indexed() {
 		return in.searchIndex(db, o, selection)
 	}

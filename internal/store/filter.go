@@ -30,6 +30,7 @@ type Filter struct {
 	Named          string          // the ordering key, or what the next two fields allow
 	NamedMessage   string          // Named as a message id; empty: it is none
 	NamedRecipient bool            // Named can be the recipient
+	NamedMailbox   string          // Named as an e-mail address; see Mailbox
 	BlocksKey      bool            // dead, and blocks its ordering key
 	Statuses       []policy.Status // any of these
 	Category       string          // of the last failure
@@ -112,11 +113,9 @@ func (s *Store) conditions(f Filter) (terms []condition) {
 	equal("idempotency_key", f.IdempotencyKey)
 	equal("ordering_key", f.OrderingKey)
 	add(len(f.ExceptTopics) > 0, "topic NOT IN ?", f.ExceptTopics)
-	add(f.Recipient != "" && f.Mailbox == "", "recipient = ?", f.Recipient)
-	add(f.Mailbox != "",
-		"(recipient = ? OR lower(recipient) = lower(?) "+
-			"OR lower(recipient) LIKE lower(?) ESCAPE '!')",
-		f.Recipient, f.Mailbox, "%<"+escapeLike.Replace(f.Mailbox)+">")
+	if f.Recipient != "" {
+		terms = append(terms, addressedTo(f.Recipient, f.Mailbox))
+	}
 	equal("report_status", f.Report)
 	add(f.Unredacted, "redacted_at IS NULL")
 	if f.Named != "" {
@@ -145,6 +144,18 @@ func (s *Store) conditions(f Filter) (terms []condition) {
 // escapeLike escapes the wildcards of a pattern.
 var escapeLike = strings.NewReplacer("!", "!!", "%", "!%", "_", "!_")
 
+// addressedTo selects a recipient and, unless mailbox is empty, each spelling of that address.
+func addressedTo(recipient, mailbox string) condition {
+	if mailbox == "" {
+		return condition{"recipient = ?", []any{recipient}}
+	}
+	return condition{
+		"(recipient = ? OR lower(recipient) = lower(?) " +
+			"OR lower(recipient) LIKE lower(?) ESCAPE '!')",
+		[]any{recipient, mailbox, "%<" + escapeLike.Replace(mailbox) + ">"},
+	}
+}
+
 // named selects the records that a person may mean by a text.
 func (f Filter) named() condition {
 	named := condition{"ordering_key = ?", []any{f.Named}}
@@ -153,7 +164,8 @@ func (f Filter) named() condition {
 		named.args = append(named.args, spellings(f.NamedMessage)...)
 	}
 	if f.NamedRecipient {
-		named = condition{named.sql + " OR recipient = ?", append(named.args, f.Named)}
+		to := addressedTo(f.Named, f.NamedMailbox)
+		named = condition{named.sql + " OR " + to.sql, append(named.args, to.args...)}
 	}
 	named.sql = "(" + named.sql + ")"
 	return named

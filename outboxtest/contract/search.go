@@ -17,6 +17,7 @@ func checkSearch(t *testing.T, db *gorm.DB) {
 	m.IdempotencyKey, m.OrderingKey, m.Recipient = "invoice-7", "customer 4711", "ana@example.com"
 	first := enqueue(t, db, m)[0]
 	m.IdempotencyKey, m.OrderingKey = "invoice-8", fmt.Sprint(first.ID)
+	m.Recipient = "Ana Lima <Ana@Example.com>"
 	second := enqueue(t, db, m)[0].ID
 	const key, name = "8a59f4f5-d4a5-4f9f-835f-a0a58f99e2f2", "feba993a-f7ce-42f8-94f9-4a8fb96f818b"
 	m = mail("receipt")
@@ -38,11 +39,13 @@ func checkSearch(t *testing.T, db *gorm.DB) {
 		{outbox.SearchOptions{Text: "customer 4711"}, both[1:]},
 		{outbox.SearchOptions{Text: "ana@example.com"}, nil},
 		{outbox.SearchOptions{Text: "ana@example.com", Recipients: true}, both},
+		{outbox.SearchOptions{Text: "ANA@example.com", Recipients: true}, both},
+		{outbox.SearchOptions{Text: "na@example.com", Recipients: true}, nil},
 		{outbox.SearchOptions{
 			Text: "ana@example.com", Recipients: true,
 			Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}},
 		}, both[:1]},
-		{outbox.SearchOptions{Filter: outbox.Filter{Recipient: "ana@example.com"}}, both},
+		{outbox.SearchOptions{Filter: outbox.Filter{Recipient: "ana@example.com"}}, both[1:]},
 		{outbox.SearchOptions{Filter: outbox.Filter{Recipient: "ana@example"}}, nil},
 		{outbox.SearchOptions{Filter: outbox.Filter{OrderingKey: "customer 4711"}}, both[1:]},
 	} {
