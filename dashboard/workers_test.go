@@ -102,3 +102,35 @@ func TestARateIsCheckedAndRecordedInTheUnitOfItsForm(t *testing.T) {
 	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/rate", form).Code)
 	require.Contains(t, pageText(get(t, h, "/operations")), rate(2))
 }
+
+func TestOneMessageIsOfferedNoSpeed(t *testing.T) {
+	h, db := open(t, Options{})
+	last := enqueue(t, db, 2, outbox.Message{Topic: "email"})
+	deliver(t, db, "email", "web-1", nil)
+	require.Contains(t, pageText(get(t, h, "/send-again?topic=email")), "Over 10 min")
+	require.NotContains(t, pageText(get(t, h, "/send-again?id="+itoa(last))), "Over 10 min")
+}
+
+func TestADatabaseThatIsDownIsNotSaidToRefuse(t *testing.T) {
+	h, db := open(t, Options{})
+	pool, err := db.DB()
+	require.NoError(t, err)
+	require.NoError(t, pool.Close())
+	require.Regexp(t, "reach", request(h, http.MethodGet, "/messages", nil).Body.String())
+}
+
+// A count is an upper bound, unless the user has confirmed "more than" it by typing it.
+func TestOnlyATypedMoreLiftsTheCount(t *testing.T) {
+	h, db := open(t, Options{})
+	enqueue(t, db, 5, outbox.Message{Topic: "email"})
+	form := url.Values{"topic": {"email"}, "count": {"1"}, "until": {iso(time.Now().Add(time.Hour))}}
+	for _, step := range []struct {
+		more, typed string
+		pending     int
+	}{{"false", "", 4}, {"0", "1", 3}, {"1", "", 3}, {"1", "1", 0}} {
+		form.Set("more", step.more)
+		form.Set("typed", step.typed)
+		request(h, http.MethodPost, "/cancel", form)
+		require.Equal(t, step.pending, statuses(t, db)["pending"], "%+v", step)
+	}
+}

@@ -291,3 +291,15 @@ func TestTenantColumn(t *testing.T) {
 		})
 	}
 }
+
+func TestExplainShortensAListOfUnknownIDs(t *testing.T) {
+	each(t, func(r *rig) {
+		args := []string{"explain"}
+		for id := range 200 {
+			args = append(args, fmt.Sprint(id+1))
+		}
+		said := r.invoke(args...).stderr
+		require.Contains(r, said, "and 190 more")
+		require.Less(r, len(said), 1000)
+	})
+}

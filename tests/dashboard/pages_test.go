@@ -113,6 +113,22 @@ func TestLongNames(t *testing.T) {
 	}
 }
 
+func TestAStoppedTopicFitsOnAPhone(t *testing.T) {
+	t.Parallel()
+	db := rig.New(t).DB
+	openShop(t, db, 1)
+	page := chromium.Open(t)
+	page.Resize(390, 640)
+	home := serve(t, db, dashboard.Options{})
+	for _, reason := range []string{"breaker_open", "refused"} {
+		rig.Exec(t, db, "UPDATE outbox_lanes SET paused_until = NULL, reason = ?, "+
+			"held_until = now() + interval '1 hour' WHERE topic = 'whatsapp'", reason)
+		page.Visit(home)
+		require.Contains(t, page.Text(".topics"), "Stopped")
+		page.CheckWidth()
+	}
+}
+
 // TestDatabases opens the pages on every database.
 func TestDatabases(t *testing.T) {
 	t.Parallel()
