@@ -94,6 +94,9 @@ type TopicStats struct {
 	// live processor serves the topic; see [Workers]. Alert on this value. It stays false when that
 	// cannot be determined: if the last attempt came from a processor without heartbeats, or if the
 	// database role cannot read the workers table.
+	//
+	// With DeleteSent, a cron job of an earlier release leaves no trace. If no sent record is kept
+	// and no processor of the topic has died, messages must therefore have waited for 15 minutes.
 	Unserved bool `json:"unserved"`
 	// LastServedAt is the time of the last heartbeat or attempt for an Unserved topic. It is nil if
 	// none is known or the topic is not Unserved.

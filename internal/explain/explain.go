@@ -89,7 +89,7 @@ func (r Record) claimable(now time.Time) bool {
 // whyUnclaimed says what is known about the processors of a record that has been due for so long.
 func whyUnclaimed(s store.Service, due time.Duration, now time.Time) string {
 	switch {
-	case s.Unserved && due < store.UnservedAfter:
+	case s.Unserved && due < s.After:
 		return "; if this persists, no running processor has a transport for its topic"
 	case s.Unserved && s.LastServed.IsZero():
 		return "; no processor has served this topic; start one that has a transport for it"

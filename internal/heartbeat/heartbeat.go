@@ -24,8 +24,6 @@ const (
 	// beatRest is the pause after the database has refused a heartbeat. A missing privilege is no
 	// reason to fill the log of the server.
 	beatRest = 10 * time.Minute
-	// scheduledFor is how long a scheduled run counts as serving its topics.
-	scheduledFor = 15 * time.Minute
 )
 
 // Writer writes the heartbeats of one processor.
@@ -81,7 +79,9 @@ func (h *Writer) Start(ctx context.Context) (stop func()) {
 }
 
 // Scheduled records a call of ProcessOnce.
-func (h *Writer) Scheduled(ctx context.Context) { h.write(ctx, store.ModeScheduled, scheduledFor) }
+func (h *Writer) Scheduled(ctx context.Context) {
+	h.write(ctx, store.ModeScheduled, store.ScheduledFor)
+}
 
 func (h *Writer) addRuns(n int) int {
 	h.mu.Lock()

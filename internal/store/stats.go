@@ -246,7 +246,7 @@ func (s *Store) markUnserved(db *gorm.DB, found counts) error {
 	var waiting []string
 	for topic, t := range found.topics {
 		// Retries become due, too, so OldestDue covers them.
-		if !t.Held && t.Processing == 0 && (t.OldestDue >= UnservedAfter || t.LeaseExpired > 0) {
+		if !t.Held && t.Processing == 0 && (t.OldestDue >= unservedAfter || t.LeaseExpired > 0) {
 			waiting = append(waiting, topic)
 		}
 	}
@@ -256,8 +256,8 @@ func (s *Store) markUnserved(db *gorm.DB, found counts) error {
 	services, err := s.Services(db, waiting)
 	for topic, service := range services {
 		t := found.topics[topic]
-		t.Unserved = service.Unserved
-		if service.Unserved && !service.LastServed.IsZero() {
+		t.Unserved = service.Unserved && (t.OldestDue >= service.After || t.LeaseExpired > 0)
+		if t.Unserved && !service.LastServed.IsZero() {
 			t.LastServedAt = &service.LastServed
 		}
 	}

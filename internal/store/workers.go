@@ -83,6 +83,10 @@ attempts AS (
 ), latest AS (SELECT topic, max(seen_at) AS seen_at FROM attempts GROUP BY topic)
 SELECT topic, {seen_at} FROM latest`
 
+	newestSent = `
+WITH newest AS (SELECT id, sent_at FROM {table} ORDER BY id DESC LIMIT ?)
+SELECT count(sent_at), count(*), coalesce(max(id), 0) FROM newest`
+
 	lastMinutes = `WITH m AS (SELECT topic, max(minute) AS minute FROM {minutes} GROUP BY topic) SELECT * FROM m`
 )
 
@@ -184,11 +188,16 @@ type Service struct {
 	Alive      bool      // a processor with the topic has a valid heartbeat
 	Unserved   bool      // none has, and no processor without a heartbeat was the last to serve it
 	LastServed time.Time // latest heartbeat or attempt; zero: none is known, or Alive is set
+	// After is how long a message must be due before Unserved means that nobody will claim it.
+	After time.Duration
 }
 
-// UnservedAfter is how long a message must be due before its topic can count as unserved. By then a
-// processor without a heartbeat would have claimed it.
-const UnservedAfter = time.Minute
+// unservedAfter is how long a message must be due before its topic can count as unserved. By then a
+// running processor without a heartbeat would have claimed it.
+const unservedAfter = time.Minute
+
+// ScheduledFor is how long a scheduled run counts as serving its topics.
+const ScheduledFor = 15 * time.Minute
 
 // attemptsAmong is the number of newest records in which Services looks for attempts.
 const attemptsAmong = 10_000
@@ -198,6 +207,9 @@ const attemptsAmong = 10_000
 // Processors of earlier releases, and those that may not write the table of workers, have no
 // heartbeat. An attempt after all heartbeats have expired reveals them, and nothing is known about
 // such a topic. The same is true of all topics if this role may not read the table.
+//
+// With DeleteSent, a scheduled processor without a heartbeat leaves no trace. Unless a processor of
+// the topic has died, such a table therefore gets the time that a scheduled run counts for.
 func (s *Store) Services(db *gorm.DB, topics []string) (map[string]Service, error) {
 	services := map[string]Service{}
 	var workers []Worker
@@ -207,13 +219,16 @@ func (s *Store) Services(db *gorm.DB, topics []string) (map[string]Service, erro
 	})
 	known := err == nil
 	var attempts map[string]time.Time
+	var traceless bool
 	for _, topic := range topics {
-		var service Service
+		service := Service{After: unservedAfter}
+		died := false
 		var expired time.Time
 		for _, w := range workers {
 			if slices.Contains(w.Topics, topic) {
 				service.Alive = service.Alive || w.Alive
 				service.LastServed = latest(service.LastServed, w.Seen)
+				died = died || w.Mode == ModeRunning
 				expired = latest(expired, w.AliveUntil)
 			}
 		}
@@ -225,12 +240,27 @@ func (s *Store) Services(db *gorm.DB, topics []string) (map[string]Service, erro
 			if attempts, err = s.lastAttempts(db); err != nil {
 				return nil, err
 			}
+			if traceless, err = s.deletesSent(db); err != nil {
+				return nil, err
+			}
+		}
+		if traceless && !died {
+			service.After = ScheduledFor
 		}
 		service.Unserved = known && !attempts[topic].After(expired)
 		service.LastServed = latest(service.LastServed, attempts[topic])
 		services[topic] = service
 	}
 	return services, nil
+}
+
+// deletesSent reports whether the table looks like one with DeleteSent: records are missing, and
+// none of the newest is sent. The command does not know the options of the application.
+func (s *Store) deletesSent(db *gorm.DB) (bool, error) {
+	var sent, all, last int64
+	err := collectRow(Session(db.Statement.Context, db), s.sql[newestSentSQL],
+		[]any{attemptsAmong}, &sent, &all, &last)
+	return sent == 0 && last > all, err
 }
 
 // lastAttempts returns when each topic was last attempted, as far as the newest records, the token
