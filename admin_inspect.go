@@ -174,7 +174,8 @@ const searchFor = 500 * time.Millisecond
 // has found. The result says how far it got and how to continue.
 //
 // With an index on (recipient, id) or (ordering_key, id), it finds all matches in one call. The
-// outbox creates neither, because every index slows down every message.
+// outbox creates neither, because every index slows down every message. The first does not help if
+// Text is an e-mail address; use Filter.Recipient then.
 func Search(db *gorm.DB, o SearchOptions) (SearchResult, error) { return Plugin{}.Search(db, o) }
 
 // Search is like the package-level [Search] but uses the plugin's table.

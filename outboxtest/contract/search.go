@@ -71,12 +71,14 @@ func checkSearch(t *testing.T, db *gorm.DB) {
 // requireSearchPages finds the records of a recipient one by one.
 func requireSearchPages(t *testing.T, db *gorm.DB, both []int64) {
 	t.Helper()
-	o := outbox.SearchOptions{Filter: outbox.Filter{Recipient: "ana@example.com", Limit: 1}, Reveal: true}
+	o := outbox.SearchOptions{
+		Text: "ana@example.com", Recipients: true, Filter: outbox.Filter{Limit: 1}, Reveal: true,
+	}
 	for _, id := range both {
 		found, err := outbox.Search(db, o)
 		require.NoError(t, err)
 		require.Equal(t, id, found.Records[0].ID)
-		require.Equal(t, "ana@example.com", found.Records[0].Recipient)
+		require.Contains(t, strings.ToLower(found.Records[0].Recipient), "ana@example.com")
 		o.After = found.Next
 	}
 	found, err := outbox.Search(db, o)
