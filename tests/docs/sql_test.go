@@ -13,9 +13,9 @@ import (
 )
 
 // insertStatement is in programs and triggers of users, so it must work with every later release.
-const insertStatement = `INSERT INTO outbox (topic, type, recipient, payload, message_id,
+const insertStatement = `INSERT INTO outbox (topic, type, recipient, payload, message_id, replaces,
 	status, attempts, max_attempts, due_at, created_at, updated_at)
-VALUES ('email', 'order_confirmation', 'ana@example.com', '{"order": 7}', gen_random_uuid(),
+VALUES ('email', 'order_confirmation', 'ana@example.com', '{"order": 7}', gen_random_uuid(), 0,
 	'pending', 0, 16, now(), now(), now())
 `
 
