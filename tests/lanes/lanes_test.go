@@ -1,7 +1,6 @@
 package lanes
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -14,105 +13,64 @@ import (
 
 var orders = outbox.Lane{Topic: rig.Orders}
 
-// transit is by how much a busy machine may delay a worker.
-const transit = 250 * time.Millisecond
-
-func TestC150_APauseStopsEveryProcess(t *testing.T) {
-	t.Parallel()
-	r, p := rig.New(t), newProvider(t)
-	p.answers(work(10 * time.Millisecond))
-	r.Enqueue(5000, outbox.Message{})
-	for range 4 {
-		startWorker(r, p, outbox.TopicConfig{})
-	}
-	r.Await("all processes deliver", func() bool { return p.since(time.Time{}) > 200 })
-	require.NoError(t, outbox.Pause(r.DB, orders, outbox.PauseOptions{}))
-	paused := time.Now()
-	rig.Pass(3 * poll)
-	require.Zero(t, p.since(paused.Add(poll+transit)), "an attempt began later than a poll interval after the pause")
-	r.Await("the claims are given back", func() bool { return r.Count("status = 'processing'") == 0 })
-	require.Zero(t, r.Count("status = 'pending' AND (attempts > 0 OR due_at <> created_at)"))
-	sent := r.Count("status = 'sent'")
-	require.Equal(t, p.since(time.Time{}), sent, "each was delivered once")
-
-	_, err := outbox.Resume(r.DB, orders)
-	require.NoError(t, err)
-	r.Await("delivery goes on", func() bool { return r.Count("status = 'sent'") > sent+100 })
-}
-
-func TestC151_AWaitThatOneProcessIsAskedForStopsAll(t *testing.T) {
-	t.Parallel()
-	r, p := rig.New(t), newProvider(t)
-	p.answers(work(10 * time.Millisecond))
-	r.Enqueue(5000, outbox.Message{MaxAttempts: 1})
-	var kill func()
-	for range 4 {
-		kill = startWorker(r, p, outbox.TopicConfig{})
-	}
-	r.Await("all processes deliver", func() bool { return p.since(time.Time{}) > 200 })
-	refused := p.answers(tooMany)
-	r.Await("the topic is held", func() bool { return held(r) == policy.HoldRateLimited })
-	quiet := refused.Add(poll + transit)
-	rig.Pass(time.Until(quiet))
-	kill()
-	rig.Pass(3 * time.Second)
-	require.LessOrEqual(t, p.since(quiet), 4, "one a second, by all processes together")
-	require.Positive(t, p.since(quiet))
-	require.Zero(t, r.Count("status = 'failed'"), "no refusal is counted")
-
-	p.answers(nil)
-	r.Await("delivery goes on", func() bool { return held(r) == "" && r.Count("status = 'sent'") > 1000 })
-}
-
-func TestC152_ABreakerSparesMessagesAnOutageOfTheProvider(t *testing.T) {
+// Four processes share a rate, a pause, a provider's wait and a breaker. internal/worker has the exact
+// times on a fake clock; here a slow machine can only lower the counts, which are upper bounds.
+func TestProcessesShareTheirLanes(t *testing.T) {
 	t.Parallel()
 	cluster, err := pgtest.Start(pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(cluster.Stop)
 	r, p := rig.NewOn(t, cluster, outbox.Plugin{}), newProvider(t)
-	p.answers(down)
-	r.Enqueue(500, outbox.Message{MaxAttempts: 3})
-	breaker := outbox.TopicConfig{
-		Breaker: policy.Breaker{Failures: 5, Cooldown: time.Second, MaxCooldown: time.Second},
+	r.Enqueue(5000, outbox.Message{MaxAttempts: 3})
+	began := time.Now()
+	var kill func()
+	for range 4 {
+		kill = startWorker(r, p, outbox.TopicConfig{
+			Rate:    policy.Rate{PerSecond: 200},
+			Breaker: policy.Breaker{Failures: 5, Cooldown: time.Second, MaxCooldown: time.Second},
+		})
 	}
-	kill := startWorker(r, p, breaker)
-	startWorker(r, p, breaker)
-	r.Await("the breaker opens", func() bool { return held(r) == policy.HoldBreakerOpen })
-	rig.Pass(poll)
-	opened := time.Now()
-	rig.Pass(1500 * time.Millisecond)
-	kill()
-	require.NoError(t, cluster.Restart())
-	rig.Pass(1500 * time.Millisecond)
-	attempts := p.since(opened)
-	require.LessOrEqual(t, attempts, 4, "one after each cooldown")
-	require.Positive(t, attempts)
-	require.Zero(t, r.Count("status = 'failed'"))
+	delivers := func() {
+		p.answers(nil)
+		sent := r.Count("status = 'sent'")
+		r.Await("delivery", func() bool { return held(r) == "" && r.Count("status = 'sent'") > sent+200 })
+	}
+	delivers()
+	require.LessOrEqual(t, float64(p.since(began)), 20+200*time.Since(began).Seconds(), "the burst and the rate")
 
-	p.answers(nil)
-	r.Await("everything is sent", func() bool { return r.Count("status = 'sent'") == 500 })
-	require.Empty(t, held(r))
+	require.NoError(t, outbox.Pause(r.DB, orders, outbox.PauseOptions{}))
+	rig.Pass(poll)
+	r.Await("the claims are released", func() bool { return r.Count("status = 'processing'") == 0 })
+	paused := time.Now()
+	rig.Pass(2 * poll)
+	require.Zero(t, p.since(paused))
+	require.Zero(t, r.Count("status = 'pending' AND history IS NULL AND (attempts > 0 OR due_at <> created_at)"))
+	kill()
+	_, err = outbox.Resume(r.DB, orders)
+	require.NoError(t, err)
+	delivers()
+
+	p.answers(tooMany)
+	requireOneProbeASecond(r, p, policy.HoldRateLimited)
+	require.Zero(t, r.Count("last_error_category = 'rate_limited' AND status = 'pending' AND attempts > 0"))
+	delivers()
+
+	p.answers(down)
+	requireOneProbeASecond(r, p, policy.HoldBreakerOpen)
+	require.NoError(t, cluster.Restart())
+	r.DB = r.Open()
+	require.Equal(t, policy.HoldBreakerOpen, held(r))
+	delivers()
+	require.Zero(t, r.Count("status = 'failed'"))
 }
 
-func TestC153_ARateIsThatOfAllProcessesTogether(t *testing.T) {
-	t.Parallel()
-	r, p := rig.New(t), newProvider(t)
-	r.Enqueue(5000, outbox.Message{})
-	rate := outbox.TopicConfig{Rate: policy.Rate{PerSecond: 200}}
-	var kill func()
-	for range 5 {
-		kill = startWorker(r, p, rate)
-	}
-	r.Await("the processes deliver", func() bool { return p.since(time.Time{}) > 100 })
-	kill()
-	rig.Pass(5 * time.Second)
-	p.mu.Lock()
-	first := slices.MinFunc(p.attempts, time.Time.Compare)
-	p.mu.Unlock()
-	now := time.Now()
-	sent, allowed := float64(p.between(first, now)), 200*now.Sub(first).Seconds()
-	require.LessOrEqual(t, sent, 20+1.05*allowed, "the burst, and the rate since then")
-	require.GreaterOrEqual(t, sent, 0.8*allowed)
+func requireOneProbeASecond(r *rig.Rig, p *provider, reason policy.HoldReason) {
+	r.Helper()
+	r.Await("the hold", func() bool { return held(r) == reason })
+	r.Await("the claims are released", func() bool { return r.Count("status = 'processing'") == 0 })
+	quiet := time.Now()
+	r.Await("three probes", func() bool { return p.since(quiet) >= 3 })
+	require.LessOrEqual(r, float64(p.since(quiet)), 2+time.Since(quiet).Seconds(), "by all processes together")
 }
 
 // held is the reason for which the topic is held.

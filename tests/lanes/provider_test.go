@@ -61,11 +61,6 @@ func (p *provider) between(from, to time.Time) (n int) {
 // since counts the attempts that began at a time or later.
 func (p *provider) since(from time.Time) int { return p.between(from, time.Now().Add(time.Hour)) }
 
-// work takes a while and accepts.
-func work(d time.Duration) func(http.ResponseWriter) {
-	return func(http.ResponseWriter) { <-time.After(d) }
-}
-
 // tooMany refuses everything for a second.
 func tooMany(w http.ResponseWriter) {
 	w.Header().Set("Retry-After", "1")
