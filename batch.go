@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/batch"
 	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/internal/worker"
@@ -27,9 +28,10 @@ type BatchConfig struct {
 	// if each has its own credentials. It must return quickly. Nil: any messages share a call.
 	// With AtMostOnce, nothing is claimed ahead, so calls are small if there are many groups.
 	Group func(Delivery) string
-	// Keyed means that the provider knows a repeat only by the [BatchKey] of its call. A call whose
-	// answer was lost is then repeated whole, even beyond the BatchSize. Where that is impossible,
-	// messages are sent one by one: with ordering keys, Plugin.Fair, PerTenant or a Rate.
+	// Keyed means that the provider recognizes a repeat only by the [BatchKey] of its call. The
+	// messages of each call are then stored first, which costs one statement. A call with an
+	// unknown outcome is repeated whole, even beyond the BatchSize, and is never divided. With
+	// ordering keys, Plugin.Fair, PerTenant or a Rate, messages are sent one by one.
 	Keyed bool
 }
 
@@ -50,13 +52,15 @@ type BatchFunc func(ctx context.Context, ds []Delivery) ([]BatchResult, error)
 // A call takes the messages that are due when it starts. Each has its own outcome, attempts and
 // retries, and all that a [TopicConfig] sets counts messages, except that Concurrency counts calls.
 // The topic has senders of its own, as many as the processor if it has no Concurrency. A call never
-// contains two messages of one ordering key. [TopicConfig].Before is called for all messages of a
-// call at once, and has half of the Timeout.
+// contains two messages of one ordering key. [TopicConfig].Before has half of the Timeout. It is
+// called for at most 20 messages of the topic at once, or for Concurrency if that is more.
 //
-// If the call fails permanently, nobody knows which message is at fault. Batch then repeats it with
-// each half of the messages, until only those at fault have failed. These calls share the Timeout,
-// and what is left at its end is retried. If send returns a wrong number of results, none of the
-// messages counts as sent.
+// If a call fails as a whole, one message may be the cause. After a permanent failure, and from the
+// third attempt after any other error or a panic, Batch sends a message alone to see whether the
+// provider works. If so, it halves the others until only those at fault fail; if not, they are
+// retried. These calls share the Timeout, and what is left at its end is retried. With Keyed or
+// AtMostOnce, a call with an unknown outcome, such as one that panicked, is not divided. If send
+// returns a wrong number of results, none of the messages counts as sent.
 //
 // Pass the transport to the processor itself. Within another one, such as [Limit] or [Mux], it
 // sends one message at a time. Batch returns [ErrInvalid] if cfg is not valid or send is nil.
@@ -75,10 +79,9 @@ func Batch(cfg BatchConfig, send BatchFunc) (Transport, error) {
 // BatchKey returns the idempotency key for a call with these messages, of at most 256 visible ASCII
 // characters. For one message, it is its ProviderKey.
 //
-// With [BatchConfig].Keyed, the call after a lost answer or the death of a worker has the same key.
-// There are exceptions, in which the provider may deliver messages twice: one of them has ended, or
-// was held, deferred, redriven or revised; the settings were changed; two processes claimed them at
-// once; or the worker died with more messages than the next claim takes.
+// With [BatchConfig].Keyed, the call after a lost response or the death of a worker has the same
+// key, unless one of its messages has ended or was revised, or the configuration has changed. The
+// provider may then deliver the others twice.
 func BatchKey(ds []Delivery) string {
 	if len(ds) == 1 {
 		return ds[0].ProviderKey
@@ -97,62 +100,51 @@ type batched struct {
 
 // Send delivers one message.
 func (b *batched) Send(ctx context.Context, d Delivery) (string, error) {
-	r := b.call(ctx, []Delivery{d})[0]
-	return r.ExternalID, r.Err
+	results, err := b.call(ctx, []Delivery{d})
+	if err != nil {
+		return "", err
+	}
+	return results[0].ExternalID, results[0].Err
 }
 
-// SendBatch delivers messages, and returns one result for each. transporttest calls it.
-func (b *batched) SendBatch(ctx context.Context, ds []Delivery) []BatchResult {
-	results := make([]BatchResult, 0, len(ds))
-	for _, r := range b.call(ctx, ds) {
+// SendBatch delivers messages as a first attempt does, and returns one result for each.
+// transporttest calls it.
+func (b *batched) SendBatch(ctx context.Context, ds []Delivery) (results []BatchResult) {
+	claims := make([]*store.Claim, len(ds))
+	for i := range claims {
+		claims[i] = &store.Claim{ID: int64(i)}
+	}
+	send := func(ctx context.Context, claims []*store.Claim) ([]batch.Result, error) {
+		part := make([]Delivery, len(claims))
+		for i, c := range claims {
+			part[i] = ds[c.ID]
+		}
+		return b.call(ctx, part)
+	}
+	for _, r := range (batch.Sender{Send: send}).Deliver(ctx, claims) {
 		results = append(results, BatchResult{ExternalID: r.ExternalID, Err: r.Err})
 	}
 	return results
 }
 
-// call returns one result for each message.
-func (b *batched) call(ctx context.Context, ds []Delivery) []worker.Result {
+// call makes one call. It returns one result for each message, or an error for all.
+func (b *batched) call(ctx context.Context, ds []Delivery) ([]batch.Result, error) {
 	returned, err := b.send(ctx, ds)
-	if err == nil && len(returned) != len(ds) {
-		err = &policy.Failure{
+	if err != nil {
+		return nil, err
+	}
+	if len(returned) != len(ds) {
+		return nil, &policy.Failure{
 			Category: policy.CategoryUnknown, Code: "wrong_number_of_results", OutcomeUnknown: true,
 			Err: fmt.Errorf("the function given to Batch returned %d results for %d messages; "+
 				"it must return one for each, in the same order", len(returned), len(ds)),
 		}
 	}
-	f, _ := policy.AsFailure(err)
-	if policy.Classify(err) == policy.Permanent && !f.OutcomeUnknown && len(ds) > 1 {
-		half := len(ds) / 2
-		return append(b.callInTime(ctx, ds[:half]), b.callInTime(ctx, ds[half:])...)
-	}
-	if err != nil {
-		return failAll(ds, err)
-	}
-	results := make([]worker.Result, len(ds))
+	results := make([]batch.Result, len(ds))
 	for i, r := range returned {
-		results[i] = worker.Result{ExternalID: r.ExternalID, Err: r.Err}
+		results[i] = batch.Result{ExternalID: r.ExternalID, Err: r.Err}
 	}
-	return results
-}
-
-// errNotStarted is the result of messages for whose call no time was left.
-var errNotStarted = &policy.Failure{Category: policy.CategoryTimeout, Code: "not_started"}
-
-// callInTime is call, unless ctx has ended.
-func (b *batched) callInTime(ctx context.Context, ds []Delivery) []worker.Result {
-	if ctx.Err() == nil {
-		return b.call(ctx, ds)
-	}
-	return failAll(ds, errNotStarted)
-}
-
-// failAll returns err as the result of each message, so that they are retried together.
-func failAll(ds []Delivery, err error) []worker.Result {
-	results := make([]worker.Result, len(ds))
-	for i := range results {
-		results[i] = worker.Result{Err: err, Shared: ds[0].ID}
-	}
-	return results
+	return results, nil
 }
 
 // batch returns how the transport takes several messages, for the worker.
@@ -162,9 +154,9 @@ func (t TopicConfig) batch(fair bool) worker.Batch {
 	if !ok || b.cfg.Keyed && divides {
 		return worker.Batch{}
 	}
-	batch := worker.Batch{Size: b.cfg.Size, Wait: b.cfg.Wait, Keyed: b.cfg.Keyed}
+	calls := worker.Batch{Size: b.cfg.Size, Wait: b.cfg.Wait, Keyed: b.cfg.Keyed}
 	if b.cfg.Group != nil {
-		batch.Group = func(c *store.Claim) (group string) {
+		calls.Group = func(c *store.Claim) (group string) {
 			defer func() {
 				if recover() != nil {
 					group = c.MessageID // alone: its credentials are not known
@@ -173,11 +165,11 @@ func (t TopicConfig) batch(fair bool) worker.Batch {
 			return b.cfg.Group(deliveryOf(c))
 		}
 	}
-	return batch
+	return calls
 }
 
 // sendBatch is send for several claims of one topic.
-func (p *Processor) sendBatch(ctx context.Context, claims []*store.Claim) []worker.Result {
+func (p *Processor) sendBatch(ctx context.Context, claims []*store.Claim) ([]batch.Result, error) {
 	ds := make([]Delivery, len(claims))
 	for i, c := range claims {
 		ds[i] = p.delivery(c)

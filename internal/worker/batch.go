@@ -1,12 +1,15 @@
 package worker
 
 import (
-	"cmp"
 	"context"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/batch"
+	"github.com/gorm-outbox/outbox/internal/lanes"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -15,125 +18,143 @@ import (
 // all that are due. Each claim is divided into batches, and a batch is one unit in the queue. Its
 // messages have their own outcomes, which are written in one statement.
 
-// bundle divides claims into batches, in their order.
-func (p *pool) bundle(claims []*claim) (batches [][]*claim) {
-	open := map[lot]*[]*claim{} // the batch that the next message of a lot joins
-	var all []*[]*claim
-	var last lot
-	var batch *[]*claim
-	for _, c := range claims {
-		if l := lotOf(c); batch == nil || l != last {
-			last = l
-			batch = open[l]
-		}
-		if batch == nil || len(*batch) == p.calls.Size {
-			batch = &[]*claim{}
-			open[last] = batch
-			all = append(all, batch)
-		}
-		*batch = append(*batch, c)
+// bundle divides claims into batches, in their order, and appends these to batches. Claims of
+// ordering keys do not find the same messages again, so each of these is alone if calls are keyed.
+func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
+	type kind struct {
+		group         string
+		call          int64
+		timeout       time.Duration
+		held, failing bool
 	}
-	for _, batch := range all {
-		batches = append(batches, *batch)
+	open := map[kind]int{} // the batch that the next claim of a kind joins
+	for i, c := range claims {
+		if b.Size == 0 || b.Keyed && c.OrderingKey != "" {
+			batches = append(batches, claims[i:i+1:i+1])
+			continue
+		}
+		k := kind{"", c.Call, c.settings.Timeout, c.blocked || c.wait > 0, batch.Failing(c.Claim)}
+		if b.Group != nil {
+			k.group = b.Group(c.Claim)
+		}
+		at, found := open[k]
+		if !found || len(batches[at]) == b.Size {
+			at, open[k] = len(batches), len(batches)
+			batches = append(batches, nil)
+		}
+		batches[at] = append(batches[at], c)
 	}
 	return batches
 }
 
-// submitBatches is submit for a pool with batches.
-func (l *pipeline) submitBatches(claims []*claim) {
-	for _, c := range claims {
-		c.group = l.pool.calls.groupOf(c)
+// callBatch calls a transport that takes batches, several times if a bad message must be found.
+func (a *attempt) callBatch() []Verdict {
+	b := batch.Sender{Send: a.sendPart, AtMostOnce: a.pool.atMostOnce, Keyed: a.pool.keyed}
+	claims := make([]*store.Claim, len(a.claims))
+	for i, c := range a.claims {
+		claims[i] = c.Claim
 	}
-	heads := slices.DeleteFunc(slices.Clone(claims), func(c *claim) bool { return c.follows })
-	batches := l.pool.bundle(heads)
-	following := len(claims) - len(heads)
-	l.reserved.Add(-int64(len(claims)))
-	free := -l.waiting()
-	l.following.Add(int64(following))
-	l.claims.Add(int64(len(batches) + following))
-	if len(claims) > 0 {
-		signal(l.submitted)
-	}
-	for i, batch := range batches {
-		if l.pool.atMostOnce && i >= free { // if the worker died, it would count as sent
-			for _, c := range batch {
-				c.blocked = true
-			}
+	verdicts := make([]Verdict, len(claims))
+	failed := map[int][]*Verdict{}
+	for i, r := range b.Deliver(&a.limited, claims) {
+		verdicts[i] = a.sender.verdict(&a.limited, a.claims[i], r.ExternalID, r.Err)
+		if r.Call != 0 {
+			failed[r.Call] = append(failed[r.Call], &verdicts[i])
 		}
-		l.batches <- batch
 	}
+	for _, together := range failed {
+		retryTogether(together)
+	}
+	return verdicts
 }
 
-// sendBatches is send for a pool with batches. Nothing that it calls itself can end its goroutine.
-func (l *pipeline) sendBatches(ctx context.Context) {
-	defer l.senders.Done()
-	for batch := range l.batches {
-		l.pool.slots <- struct{}{}
-		for batches := [][]*claim{batch}; len(batches) > 0; {
-			var next []*claim
-			for _, batch := range batches {
-				next = append(next, l.deliverBatch(ctx, batch)...)
-			}
-			batches = l.pool.bundle(next) // the messages of a run can be of different lots
-		}
-		l.free(nil)
+// sendPart makes one call. It has a goroutine of its own, so that the search for a bad message
+// continues after a runtime.Goexit.
+func (a *attempt) sendPart(ctx context.Context, part []*store.Claim) ([]batch.Result, error) {
+	var results []batch.Result
+	var err error
+	done := make(chan error)
+	go a.sender.protect(ctx, part[0], "transport", func() {
+		results, err = a.shared.cfg.SendBatch(ctx, part)
+	}, func(stopped error) { done <- stopped })
+	if stopped := <-done; stopped != nil {
+		return nil, stopped
 	}
+	return results, err
 }
 
-// deliverBatch makes a call for a batch, and returns the next claims of its runs. The messages are
-// in the order of their ids, so that the same ones always make the same request.
-func (l *pipeline) deliverBatch(ctx context.Context, batch []*claim) (next []*claim) {
-	slices.SortFunc(batch, func(a, b *claim) int { return cmp.Compare(a.ID, b.ID) })
-	var starts []*claim
-	for _, c := range batch {
-		if !l.withhold(c) {
-			starts = append(starts, c)
-		}
+// judgeAll returns the verdicts on messages whose transport has not returned. err is our own.
+func (s *sender) judgeAll(claims []*claim, err error) []Verdict {
+	verdicts := make([]Verdict, len(claims))
+	together := make([]*Verdict, len(claims))
+	for i, c := range claims {
+		verdicts[i] = s.judge(c, "", err)
+		together[i] = &verdicts[i]
 	}
-	if len(starts) > 0 {
-		l.attemptBatch(ctx, starts)
+	if len(claims) > 1 {
+		retryTogether(together)
 	}
-	for _, c := range batch {
-		if following := l.follow(c); following != nil {
-			next = append(next, following)
-		}
-	}
-	return next
+	return verdicts
 }
 
-// retryTogether makes messages that failed in one call due at the same time, so that they come
-// together again, and counts the failure of the provider once. The random time tells them from the
-// messages of other calls.
-func retryTogether(results []Result, verdicts []Verdict) {
-	for begin := 0; begin < len(results); {
-		end := begin + 1
-		shared := results[begin].Shared
-		for shared != 0 && end < len(results) && results[end].Shared == shared {
-			end++
-		}
-		if shared != 0 {
-			alignDelays(verdicts[begin:end])
-		}
-		begin = end
-	}
-}
-
-// apart is the range of the random times that distinguish calls.
+// apart is the range of the random times by which workers of earlier releases tell calls apart.
 const apart = 100 * time.Millisecond
 
-func alignDelays(verdicts []Verdict) {
+// retryTogether makes messages that failed in one call due at the same time, so that their retry
+// needs no more calls, and counts the failure of the provider once.
+func retryTogether(verdicts []*Verdict) {
 	longest := time.Duration(0)
 	for _, v := range verdicts {
 		longest = max(longest, v.Delay)
 	}
 	longest += rand.N(apart)
-	for i := range verdicts {
-		v := &verdicts[i]
+	for i, v := range verdicts {
 		if v.Status == policy.StatusPending {
 			v.Delay = longest
 		}
 		if i > 0 && v.answer.Scope != policy.ScopeTenant {
 			v.answer = policy.Answer{Provider: policy.ProviderNotAsked}
+		}
+	}
+}
+
+// holdTogether makes a repeated call wait unless it is whole and all its lanes allow it. If one of
+// its messages is a probe, the call is. Without a wait, its due messages would be claimed and
+// released all the time. The wait grows with the age of the call, and is random, so that next time
+// one worker finds all of them.
+func (k *courier) holdTogether(call []*claim) (held bool) {
+	probes := lanes.Fences{}
+	for _, c := range call {
+		maps.Copy(probes, c.probes)
+	}
+	held = slices.ContainsFunc(call, func(c *claim) bool {
+		return c.Partial || !k.shared.lanes.Allow(c.Claim, probes)
+	})
+	wait := min(max(call[0].DueAt.Sub(call[0].UnknownSince)/10, time.Second), 30*time.Second)
+	wait += rand.N(wait)
+	for _, c := range call {
+		if c.probes = probes; held {
+			c.wait = wait
+		}
+	}
+	return held
+}
+
+// waitTogether makes all messages of a repeated call wait if one of them is left out and must be
+// retried. The others lose no attempt. A message that has ended delays nothing.
+func waitTogether(call []*claim) {
+	var longest Verdict
+	for _, c := range call {
+		if c.unsent != nil && c.unsent.Delay > longest.Delay {
+			longest = *c.unsent
+		}
+	}
+	longest.Unattempted, longest.Text = true, ""
+	for _, c := range call {
+		if c.unsent != nil {
+			c.unsent.Delay, c.unsent.until = longest.Delay, longest.until
+		} else if longest.Delay > 0 {
+			c.unsent = &longest
 		}
 	}
 }

@@ -93,7 +93,7 @@ func TestAnAttemptGivenUpInBeforeDoesNotBlockTheNext(t *testing.T) {
 		f.records[1].DueAt = time.Now()
 		w.RunOnce(t.Context())
 		require.EqualValues(t, 1, inside.Load())
-		require.EqualValues(t, 2, calls.Load())
+		require.EqualValues(t, 3, calls.Load())
 		elapse(2 * time.Minute)
 	})
 }

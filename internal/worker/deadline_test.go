@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/stretchr/testify/require"
 )
 
@@ -52,16 +53,20 @@ func (g givenUp) giveUp() { g <- time.Now() }
 
 func TestEachOverdueFlightIsGivenUpOnceAndOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s flights
+		s := flights{byID: map[int64]flight{}}
+		call := func(id int64) []*claim {
+			return []*claim{{Claim: &store.Claim{ID: id}}, {Claim: &store.Claim{ID: id + 10}}}
+		}
 		began, calls := time.Now(), make(givenUp, 10)
 		for _, seconds := range []int64{5, 1, 9, 3} {
-			require.True(t, s.add(seconds, flight{began.Add(time.Duration(seconds) * time.Second), calls}))
+			require.Empty(t, s.add(call(seconds), flight{began.Add(time.Duration(seconds) * time.Second), calls}))
 		}
-		s.remove(1)
+		s.remove(call(1))
 		for _, seconds := range []float64{3, 5, 9} {
 			require.Equal(t, seconds, (<-calls).Sub(began).Seconds())
 		}
-		require.False(t, s.add(3, flight{}), "its transport has not returned")
+		require.Len(t, s.add(call(13), flight{}), 1, "its transport has not returned")
+		require.Empty(t, s.add(call(23), flight{}), "the refused call has added nothing")
 		<-time.After(time.Hour)
 		require.Empty(t, calls)
 	})

@@ -20,25 +20,31 @@ type flight struct {
 	call    interface{ giveUp() } // called once it is overdue, in a goroutine of its own
 }
 
-// add adds a record, and reports whether it was not in flight before.
-func (s *flights) add(id int64, f flight) bool {
+// add adds the records of a call. If some are in flight already, it adds none and returns these.
+func (s *flights) add(claims []*claim, f flight) (running []*claim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, present := s.byID[id]; present {
-		return false
+	for _, c := range claims {
+		if _, present := s.byID[c.ID]; present {
+			running = append(running, c)
+		}
 	}
-	if s.byID == nil {
-		s.byID = map[int64]flight{}
+	if running != nil {
+		return running
 	}
-	s.byID[id] = f
 	s.watch(f)
-	return true
+	for _, c := range claims {
+		s.byID[c.ID], f = f, flight{} // the first stands for the call
+	}
+	return nil
 }
 
-func (s *flights) remove(id int64) {
+func (s *flights) remove(claims []*claim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.byID, id)
+	for _, c := range claims {
+		delete(s.byID, c.ID)
+	}
 }
 
 // watch makes the timer fire when f is overdue, unless it fires earlier. The caller holds mu.

@@ -78,9 +78,9 @@ func TestARoundFitsIntoTheLease(t *testing.T) {
 }
 
 func TestPoolsKeepTopicsApartThatNeedIt(t *testing.T) {
-	pools := newPools(Config{Concurrency: 20, Topics: map[string]Topic{
+	pools := newPools(&shared{cfg: Config{Concurrency: 20, Topics: map[string]Topic{
 		"a": {}, "b": {Concurrency: 3}, "c": {AtMostOnce: true}, "d": {AtMostOnce: true, Concurrency: 2}, "e": {},
-	}})
+	}}})
 	sizes := map[string]int{}
 	for _, p := range pools {
 		for _, topic := range p.topics {

@@ -2,9 +2,7 @@ package worker
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -17,17 +15,6 @@ type sender struct {
 	inFlight *flights // separate, so that its timer does not keep the worker alive
 	accounts accountFaults
 	uncoded  atomic.Bool // the hint about errors without a code was logged
-}
-
-// logPanic logs the stack of a panic in a transport or in Before. It logs only the type of the
-// panic value, because the value may be private.
-func (s *sender) logPanic(ctx context.Context, c *claim, before bool, value any) {
-	text := "outbox: transport panicked"
-	if before {
-		text = "outbox: Before panicked"
-	}
-	s.shared.cfg.Logger.ErrorContext(ctx, text, "id", c.ID, "topic", c.Topic,
-		"value", fmt.Sprintf("%T", value), "stack", string(debug.Stack()))
 }
 
 // report reports an attempt to OnEvent and to the log.

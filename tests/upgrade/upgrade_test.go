@@ -42,6 +42,7 @@ func TestUpgrade(t *testing.T) {
 			stored := types(t, db, "")
 			require.NoError(t, db.Use(outbox.Plugin{}))
 			require.NoError(t, outbox.Migrate(db))
+			require.Zero(t, rig.Scalar[int](t, db, "SELECT count(batch_ids) FROM outbox"))
 			checkContent(t, db)
 			checkDeliveries(t, db, stored)
 			require.Equal(t, stored, types(t, db, ""), "no record is lost")
@@ -54,9 +55,12 @@ func TestUpgradeByStatements(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/upgrading.md")
 	require.NoError(t, err)
-	_, rest, found := strings.Cut(string(guide), "```sql\n")
-	require.True(t, found, "the statements for MySQL")
-	alter, _, _ := strings.Cut(rest, "```")
+	alter := ""
+	for _, block := range strings.Split(string(guide), "```sql\n")[1:] {
+		statements, _, _ := strings.Cut(block, "```")
+		alter = statements + alter // the guide begins with the newest release
+	}
+	require.NotEmpty(t, alter, "the statements for MySQL")
 	for _, upgrade := range []struct{ dump, dialect, before string }{
 		{"postgres", "postgres", ""}, {"mariadb", "mysql", alter},
 	} {
@@ -68,6 +72,7 @@ func TestUpgradeByStatements(t *testing.T) {
 			require.NoError(t, err)
 			rig.Exec(t, db, upgrade.before+statements)
 			require.NoError(t, db.Use(outbox.Plugin{SkipMigrate: true}))
+			require.Zero(t, rig.Scalar[int](t, db, "SELECT count(batch_ids) FROM outbox"))
 			checkContent(t, db)
 			checkDeliveries(t, db, stored)
 		})

@@ -39,8 +39,8 @@ var arrows = []arrow{
 		only: "the standard library: it wakes workers without knowing them",
 	},
 	{
-		part:    "internal/lanes",
-		from:    func(dir string) bool { return dir == "internal/lanes" },
+		part:    "internal/lanes and internal/batch",
+		from:    func(dir string) bool { return dir == "internal/lanes" || dir == "internal/batch" },
 		trees:   []string{module + "/policy"},
 		exactly: []string{module + "/internal/store"},
 		direct:  true,
@@ -50,10 +50,10 @@ var arrows = []arrow{
 		part:    "internal/worker",
 		from:    func(dir string) bool { return dir == "internal/worker" },
 		trees:   []string{module + "/policy"},
-		exactly: []string{module + "/internal/store", module + "/internal/lanes"},
+		exactly: []string{module + "/internal/store", module + "/internal/lanes", module + "/internal/batch"},
 		direct:  true,
-		only: "the standard library, internal/store, internal/lanes and policy: it knows neither GORM " +
-			"nor the root package",
+		only: "the standard library, internal/store, internal/lanes, internal/batch and policy: " +
+			"it knows neither GORM nor the root package",
 	},
 	{
 		part: "the root package",

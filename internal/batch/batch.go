@@ -1,0 +1,220 @@
+// Package batch makes the calls for one attempt at several messages. It finds the messages that
+// make a call fail, so that the others are delivered, and stores the messages of keyed calls.
+//
+// A failed call does not say whether a message or the provider is at fault. Halving it finds a bad
+// message in a few calls, but would take two calls per message during an outage. A call is
+// therefore halved only after the provider has accepted a sample: a message that was sent alone.
+package batch
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// Result is the result of one message.
+type Result struct {
+	ExternalID string // given by the provider
+	Err        error  // nil: the provider has accepted the message
+	Call       int    // the same for messages that failed together; zero: the result is its own
+}
+
+// Sender sends batches. Only Send is required.
+type Sender struct {
+	// Send makes one call. It returns one result for each claim, or an error for all.
+	Send func(ctx context.Context, claims []*store.Claim) ([]Result, error)
+	// AtMostOnce means that no message is sent again after an unknown outcome.
+	AtMostOnce bool
+	// Keyed is set if the provider recognizes a repeat only by the key of its call.
+	Keyed *Keyed
+}
+
+// Failing reports whether a message has failed so often that it may be the cause, or be in a batch
+// with the cause. Such messages must share no batch with others.
+func Failing(c *store.Claim) bool {
+	return c.Call == 0 && c.Attempt > 1 && c.Attempt >= min(3, c.MaxAttempts)
+}
+
+// The numbers of samples that must fail before the provider is taken to be at fault.
+const (
+	refusedSamples = 10 // after a refusal: the length of a streak of [policy.Refusals]
+	failingSamples = 1  // the next attempt takes another one
+	lastSamples    = 3  // there is no next attempt
+)
+
+// errNotStarted is the result of messages for whose call no time was left.
+var errNotStarted = &policy.Failure{Category: policy.CategoryTimeout, Code: "not_started"}
+
+// Deliver sends the claims in one or more calls, one after another, and returns a result for each.
+// It starts no further call after ctx has ended, and never divides a repeated call. The messages of
+// a call are in the order of their ids, so that the same ones always make the same request.
+func (b Sender) Deliver(ctx context.Context, claims []*store.Claim) []Result {
+	if len(claims) == 0 {
+		return nil
+	}
+	s := &search{
+		Sender: b, ctx: ctx, claims: claims, results: make([]Result, len(claims)),
+		failing: Failing(claims[0]), whole: claims[0].Call != 0, resend: !b.AtMostOnce,
+	}
+	all := make([]int, len(claims))
+	for i, c := range claims {
+		all[i] = i
+		s.last = s.last || c.Attempt >= c.MaxAttempts
+		s.resend = s.resend && b.Keyed == nil && !c.UnknownSince.IsZero()
+	}
+	slices.SortFunc(all, func(i, j int) int { return cmp.Compare(claims[i].ID, claims[j].ID) })
+	if s.failing && len(all) > 1 {
+		s.sampleFirst(all)
+	} else {
+		s.send(all)
+	}
+	s.forget()
+	return s.results
+}
+
+// search is the state of Deliver. A part is a list of indexes of claims.
+type search struct {
+	Sender
+	ctx     context.Context
+	claims  []*store.Claim
+	results []Result
+
+	failing bool // see Failing
+	whole   bool // it repeats a keyed call, which the provider may have taken
+	last    bool // a message has no further attempt
+	resend  bool // every record already says that it may have been sent, and may be sent again
+
+	calls    int  // so far
+	accepted bool // the provider has accepted a message
+}
+
+// sampleFirst sends messages that keep failing. If the sample meets an outage, the others share its
+// failure, so that an outage costs one call per attempt, as it does without a search.
+func (s *search) sampleFirst(all []int) {
+	samples := failingSamples
+	if s.last {
+		samples = lastSamples
+	}
+	rest, last := s.sample(all, samples)
+	answer := policy.AnswerOf(last.Err).Provider
+	outage := answer == policy.ProviderFails || last.Call != 0 && answer != policy.ProviderWorks
+	switch {
+	case s.accepted:
+		s.halve(rest) // if a message makes its call hang, there is no time after that call
+	case s.ctx.Err() == nil && (limited(last.Err) || outage && !s.last):
+		f := policy.FailureOf(last.Err)
+		f.OutcomeUnknown, f.Err = false, nil // the provider has not seen these
+		last.Call = s.calls
+		s.fail(rest, &f)
+	default:
+		s.send(rest)
+	}
+}
+
+// send sends a part, and divides it if one of its messages may be the cause of a failure.
+func (s *search) send(part []int) {
+	if len(part) == 0 {
+		return
+	}
+	err := s.call(part)
+	if err == nil || len(part) == 1 || !s.divides(err) {
+		return
+	}
+	f := policy.FailureOf(err)
+	local := f.Unattempted || f.Category == policy.CategoryPayload ||
+		f.Category == policy.CategoryTemplate
+	if !s.whole && !s.accepted && !local {
+		part, _ = s.sample(part, refusedSamples)
+	}
+	if !s.whole && (s.accepted || local) {
+		s.halve(part)
+		return
+	}
+	f.Class = policy.Transient // no message is rejected for what may be the fault of another
+	s.calls++
+	s.fail(part, &f)
+}
+
+// divides reports whether parts of a failed call may be sent now, and may fare better.
+func (s *search) divides(err error) bool {
+	f := policy.FailureOf(err)
+	if policy.Classify(err) == policy.Permanent {
+		return !f.OutcomeUnknown
+	}
+	_, said := policy.AsFailure(err)
+	unknown := f.OutcomeUnknown || s.AtMostOnce && !said
+	return s.failing && s.accepted && s.ctx.Err() == nil && !limited(err) && !f.Unattempted &&
+		(!unknown || s.resend)
+}
+
+// limited reports whether the provider asks for fewer calls.
+func limited(err error) bool {
+	f, _ := policy.AsFailure(err)
+	return !f.RetryAlone && (f.Category == policy.CategoryRateLimited || f.RetryAfter > 0)
+}
+
+// halve sends the halves of a part. They take turns to be first, in case one of them hangs.
+func (s *search) halve(part []int) {
+	first, second := part[:len(part)/2], part[len(part)/2:]
+	if s.claims[0].Attempt%2 == 0 {
+		first, second = second, first
+	}
+	s.send(first)
+	s.send(second)
+}
+
+// sample sends up to n messages alone, until the provider accepts one. It returns the other
+// messages, and the result of the last sample. Multiples of the golden ratio spread the samples
+// evenly, because bad messages are often neighbours.
+func (s *search) sample(part []int, n int) (rest []int, last *Result) {
+	rest = slices.Clone(part)
+	for range min(n, len(part)) {
+		_, share := math.Modf(float64(s.claims[0].Attempt+s.calls) * math.Phi)
+		at := int(share * float64(len(rest)))
+		last = &s.results[rest[at]]
+		_ = s.call(rest[at : at+1]) // the error is in last
+		rest = slices.Delete(rest, at, at+1)
+		if s.accepted || limited(last.Err) || s.ctx.Err() != nil {
+			break
+		}
+	}
+	return rest, last
+}
+
+// call makes one call and stores its results. It returns the error of the call as a whole.
+func (s *search) call(part []int) error {
+	s.calls++
+	if s.calls > 1 && s.ctx.Err() != nil {
+		s.fail(part, errNotStarted)
+		return errNotStarted
+	}
+	claims := make([]*store.Claim, len(part))
+	for n, i := range part {
+		claims[n] = s.claims[i]
+	}
+	var results []Result
+	err := s.remember(claims)
+	if err == nil {
+		results, err = s.Send(s.ctx, claims)
+	}
+	if err != nil {
+		s.fail(part, err)
+		return err
+	}
+	for n, i := range part {
+		s.results[i] = results[n]
+		s.accepted = s.accepted || results[n].Err == nil
+	}
+	return nil
+}
+
+// fail makes err the result of the messages of the last call.
+func (s *search) fail(part []int, err error) {
+	for _, i := range part {
+		s.results[i] = Result{Err: err, Call: s.calls}
+	}
+}

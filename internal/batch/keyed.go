@@ -1,0 +1,78 @@
+package batch
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// Store is the part of the database that stores keyed calls.
+type Store interface {
+	// StoreCall stores that the claims, which are in the order of their ids, make one call.
+	StoreCall(ctx context.Context, claims []*store.Claim) error
+	// ForgetCall undoes StoreCall.
+	ForgetCall(ctx context.Context, claims []*store.Claim) error
+}
+
+// Keyed stores the keyed calls of a topic. Its exported fields are required.
+type Keyed struct {
+	Store  Store                             // has the records
+	Table  string                            // for the log
+	Logger *slog.Logger                      // for a table that has not been migrated
+	Done   func(statement string, err error) // receives the error of each other write, or nil
+
+	warn sync.Once
+}
+
+// errNotStored is the failure of a keyed call that was not made, because the database was away.
+var errNotStored = &policy.Failure{
+	Category: policy.CategoryUnknown, Code: "call_not_stored", Unattempted: true,
+}
+
+// stores reports whether the calls are stored. With Keyed, a message with an ordering key is always
+// alone.
+func (s *search) stores() bool { return s.Keyed != nil && s.claims[0].OrderingKey == "" }
+
+// remember stores a keyed call before it is made, because the worker may die in it. If the table
+// has not been migrated, the call is made all the same, and the store infers its repeat.
+func (s *search) remember(claims []*store.Claim) error {
+	if !s.stores() {
+		return nil
+	}
+	k := s.Keyed
+	err := k.Store.StoreCall(s.ctx, claims)
+	if store.CannotStoreCalls(err) {
+		k.warn.Do(func() {
+			k.Logger.Error("outbox: cannot write the column batch_ids, so a lost response may "+
+				"cause duplicates; migrate the table and grant UPDATE on the column",
+				"table", k.Table, "topic", claims[0].Topic, "error", store.ErrorCode(err))
+		})
+		return nil
+	}
+	if k.Done("store call", err); err != nil {
+		return errNotStored
+	}
+	return nil
+}
+
+// forget removes the stored calls that will not be repeated: those with a known outcome, and those
+// that the provider has answered for each message. Otherwise the next call of these messages by a
+// worker that stores none would be taken for the stored one.
+func (s *search) forget() {
+	if !s.stores() {
+		return
+	}
+	var over []*store.Claim
+	for i, r := range s.results {
+		answered := s.accepted && r.Call == 0
+		if r.Err != nil && (answered || !s.whole && !policy.FailureOf(r.Err).OutcomeUnknown) {
+			over = append(over, s.claims[i])
+		}
+	}
+	if len(over) > 0 {
+		_ = s.Keyed.Store.ForgetCall(s.ctx, over) // a failure must not change the results
+	}
+}
