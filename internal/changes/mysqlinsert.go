@@ -34,16 +34,14 @@ type batch struct {
 	first, step int64
 }
 
-// marked adds an assignment that changes nothing, and evaluates mark for each existing row. It is
-// to a column that GORM assigns anyway: MySQL refuses some batches that assign a generated id.
+// marked adds an assignment that changes nothing, and evaluates mark for each existing row. It must
+// be last, and to the key: MariaDB loses the new value of a text column that is assigned before.
 func (s *statement) marked(set clause.Set, mark clause.Expr) clause.Set {
-	at := len(set) - 1
-	column := set[at].Column
-	if s.isKey(set[at]) { // the mark must see the new key
-		at++
-	}
+	column := clause.Column{Name: slices.Concat(
+		s.stmt.Schema.PrimaryFieldDBNames, s.stmt.Schema.DBNames,
+	)[0]}
 	same := clause.Expr{SQL: "IF(LENGTH(?),?,?)", Vars: []any{mark, column, column}}
-	return slices.Insert(slices.Clone(set), at, clause.Assignment{Column: column, Value: same})
+	return append(slices.Clip(set), clause.Assignment{Column: column, Value: same})
 }
 
 // insertMarked runs an INSERT of a server that cannot return the rows. ON DUPLICATE KEY UPDATE
@@ -137,6 +135,11 @@ func (b *batch) upsert(mark clause.Expr) (sql.Result, error) {
 	}
 	result, err := b.exec(q)
 	if err != nil {
+		// MySQL fails a batch that assigns the id of a row that it has just inserted.
+		byMark := !slices.ContainsFunc(b.onConflict().DoUpdates, b.isKey)
+		if byMark && strings.HasPrefix(err.Error(), "Error 1869") {
+			err = errAmbiguous
+		}
 		return nil, err
 	}
 	var list string
