@@ -105,10 +105,10 @@ func (q *Queue) complete(ctx context.Context, r ClaimRequest, c *call) (found []
 	db := q.session(ctx)
 	if len(c.missing) > 0 {
 		r.Bytes = 0
-		found, err = q.lease(ctx, r, claimIDsSQL, claimIDsOnceSQL,
-			func(statement, token string) ([]*Claim, error) {
-				return q.engine.claimIDs(db, statement, r, token, c.missing)
-			})
+		found, err = q.lease(ctx, r, func(rest claiming) ([]*Claim, error) {
+			rest.ids = c.missing
+			return q.engine.claim(rest, claimIDsSQL)
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -124,16 +124,6 @@ func (q *Queue) complete(ctx context.Context, r ClaimRequest, c *call) (found []
 	}
 	return found, q.readPayloads(db, unread)
 }
-
-// addClaimIDs adds an engine's claim of records by their ids.
-func addClaimIDs(q *queries, claim string) {
-	q[claimIDsSQL], q[claimIDsOnceSQL] = atLeastOnce.Replace(claim), atMostOnce.Replace(claim)
-}
-
-// claimable holds for a record that has neither ended nor a valid lease. It does not use the
-// columns of the claim index, so that the planner takes the primary key.
-const claimable = `status IN ('pending', 'processing')
-		AND (leased_until IS NULL OR leased_until <= {now})`
 
 // callKey identifies a call. Without stored ids, the call is inferred, because earlier releases
 // stored none: its records have the same unknown_since, and either their worker has died or it has

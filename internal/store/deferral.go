@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"gorm.io/gorm"
@@ -108,4 +109,11 @@ func (s *Store) restorePart(db *gorm.DB, part []int64) (locked []int64, err erro
 	return locked, s.where(db, []condition{s.withIDs(free)}).UpdateColumns(map[string]any{
 		"due_at": gorm.Expr("due_before_hold"), "due_before_hold": nil,
 	}).Error
+}
+
+// addDeferrals adds an engine's statement of DeferHeld for tenants and for types. tenant is the
+// tenant of the record f as a string.
+func addDeferrals(q *queries, statement, tenant string) {
+	q[deferTenantsSQL] = strings.ReplaceAll(statement, "{member}", tenant)
+	q[deferTypesSQL] = strings.ReplaceAll(statement, "{member}", "f.type")
 }

@@ -174,3 +174,9 @@ var statesOfSQLite = map[int]string{
 
 // sqliteAnswer returns the answer for a result code. The low byte is the primary code.
 func sqliteAnswer(code int) answer { return answer{statesOfSQLite[code&0xff], code} }
+
+// SettingError describes a setting with which the outbox cannot work, and how to change it.
+type SettingError string
+
+// Error returns the description.
+func (e SettingError) Error() string { return string(e) }

@@ -52,6 +52,9 @@ const (
 	ordered   = `ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)`
 )
 
+// keyed selects the unfinished records with ordering keys.
+const keyed = `ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL`
+
 // unfinished selects records that have not ended, with or without an ordering key.
 const unfinished = "sent_at IS NULL AND dead_at IS NULL"
 

@@ -115,17 +115,17 @@ type rowParams func(rows []Row) ([]any, error)
 
 // insertReturning implements dialect.insert for engines whose INSERT can return rows.
 func (s *Store) insertReturning(
-	tx direct, params rowParams, rows []Row, inserted []Inserted,
+	tx direct, paramsOf rowParams, rows []Row, inserted []Inserted,
 ) (missing []Row, err error) {
 	switch keyed := slices.ContainsFunc(rows, func(r Row) bool { return r.Key != "" }); {
 	case rows[0].id != 0:
-		return s.insertKeyed(tx, s.sql[insertWithIDsSQL], params, rows, inserted, rows[0].now)
+		return s.insertKeyed(tx, s.sql[insertWithIDsSQL], paramsOf, rows, inserted, rows[0].now)
 	case len(rows) == 1:
 		return s.insertOne(tx, rows[0], inserted)
 	case keyed:
-		return s.insertKeyed(tx, s.sql[insertKeyedSQL], params, rows, inserted)
+		return s.insertKeyed(tx, s.sql[insertKeyedSQL], paramsOf, rows, inserted)
 	default:
-		return nil, s.insertPlain(tx, params, rows, inserted)
+		return nil, s.insertPlain(tx, paramsOf, rows, inserted)
 	}
 }
 
@@ -156,14 +156,14 @@ func (r *Row) replaced() any {
 
 // insertRow runs a statement that inserts one row.
 func (s *Store) insertRow(
-	tx direct, statement string, r Row, inserted []Inserted, params []any,
+	tx direct, statement string, r Row, inserted []Inserted, args []any,
 ) (missing []Row, err error) {
 	missing = []Row{r}
 	err = tx.collect(func(found *sql.Rows) error {
 		missing = nil
 		inserted[r.N] = newlyInserted(0, r)
 		return found.Scan(&inserted[r.N].ID)
-	}, statement, params...)
+	}, statement, args...)
 	return missing, err
 }
 
@@ -174,9 +174,9 @@ func newlyInserted(id int64, r Row) Inserted {
 // insertPlain inserts rows without keys, which are always new. The sorted ids have the order of the
 // rows.
 func (s *Store) insertPlain(
-	tx direct, params rowParams, rows []Row, inserted []Inserted,
+	tx direct, paramsOf rowParams, rows []Row, inserted []Inserted,
 ) error {
-	args, err := params(rows)
+	args, err := paramsOf(rows)
 	if err != nil {
 		return err
 	}
@@ -202,12 +202,12 @@ func (s *Store) insertPlain(
 	return nil
 }
 
-// insertKeyed inserts rows that may have keys, and returns those whose keys are taken. first are
-// the first parameters of the statement.
+// insertKeyed inserts rows that may have keys, and returns those whose keys are taken. last are the
+// last parameters of the statement.
 func (s *Store) insertKeyed(
-	tx direct, statement string, params rowParams, rows []Row, inserted []Inserted, first ...any,
+	tx direct, statement string, paramsOf rowParams, rows []Row, inserted []Inserted, last ...any,
 ) (missing []Row, err error) {
-	args, err := params(rows)
+	args, err := paramsOf(rows)
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +218,7 @@ func (s *Store) insertKeyed(
 		err := found.Scan(&id, &messageID)
 		ids[messageID] = id
 		return err
-	}, statement, append(first, args...)...)
+	}, statement, append(args, last...)...)
 	for _, r := range rows {
 		if id, ok := ids[r.MessageID]; ok {
 			inserted[r.N] = newlyInserted(id, r)

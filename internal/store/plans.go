@@ -12,13 +12,7 @@ import (
 // that plan makes a drain forty times slower. Drivers know a prepared statement by its text, so the
 // statements of a worker end with a comment that changes when the table grows.
 
-// postgresIfSmall adds a row to topicsWithWork if the table is small. Its work is smallTable. From
-// this size on, the planner prefers the indexes.
-const postgresIfSmall = `
-UNION ALL
-SELECT '', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, -1
-WHERE pg_relation_size('{table}') < 1024 * 1024`
-
+// smallTable is the work of the row with which a poll reports a small table.
 const smallTable = -1
 
 // era counts the changes of a table from large to small and back. It is odd while the table is

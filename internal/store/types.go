@@ -69,12 +69,3 @@ func (s *Store) SetRate(db *gorm.DB, id LaneID, rate int64, note string) error {
 	}
 	return s.restore(Session(db.Statement.Context, db), id)
 }
-
-// unlessTypeHeld returns the condition that excludes paused types from a claim. The inner query
-// renames the columns, so that topic and type are those of the record.
-func (s *Store) unlessTypeHeld() string {
-	return ` AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM {lanes}) AS y
-		WHERE lane_topic = ` + s.engine.join("topic", "'"+typeMark+"'") +
-		` AND lane_type = type AND lane_until > {now})`
-}

@@ -40,6 +40,10 @@ func VitessShards(ctx context.Context, gate *gorm.DB, keyspace string) ([]string
 // Sharded reports whether the store reaches all shards of a keyspace.
 func (s *Store) Sharded() bool { return s.sharded }
 
+// idType has no AUTO_INCREMENT. With it, a record that is written on a shard would take an id that
+// the sequence later gives to another transaction, which would then fail.
+func (vitess) idType() string { return "bigint" }
+
 // script begins with what Vitess itself has to know about the tables.
 func (vitess) script(s *Store) []string {
 	_, base := s.split()

@@ -67,414 +67,60 @@ SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+	AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
+ORDER BY due_at, id LIMIT @limit @locking;
 
--- name: claim, types
+-- name: claim, at most once
+SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
+	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
+	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+FROM `outbox` FORCE INDEX (`outbox_due`)
+WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+	AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
+ORDER BY due_at, id LIMIT @limit @locking;
+
+-- name: claim, with a paused type
 SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
+WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+	AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+ORDER BY due_at, id LIMIT @limit @locking;
 
--- name: claimAtMostOnce
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
-FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: claimAtMostOnce, types
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
-FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: claimPast
+-- name: claim, until a time
 SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND due_at < ?4
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: claimPast, types
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
-FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND due_at < ?4
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: claimPastOnce
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
-FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND due_at < ?4
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: claimPastOnce, types
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
-FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND due_at < ?4
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= ?2 AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+	AND due_at <= UTC_TIMESTAMP(6) AND due_at < @until
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
+ORDER BY due_at, id LIMIT @limit @locking;
 
 -- name: claimIDs
 SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
@@ -483,429 +129,58 @@ SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND status IN ('pending', 'processing')
-		AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE id IN @ids AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+@locking;
 
--- name: claimIDsOnce
+-- name: claimIDs, at most once
 SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND status IN ('pending', 'processing')
-		AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE id IN @ids AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+@locking;
 
 -- name: claimOrdered
 SELECT open_key, id FROM `outbox` FORCE INDEX (`outbox_order`)
-WHERE topic = ?1 AND open_key {from} ?2 ORDER BY open_key, id LIMIT ?3
-;
-SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-;
-SELECT f.id FROM `outbox` AS f FORCE INDEX (PRIMARY)
-WHERE f.id IN {ids} AND f.id = (
-	SELECT r.id FROM `outbox` AS r FORCE INDEX (`outbox_order`)
-	WHERE r.topic = f.topic AND r.open_key = f.open_key ORDER BY r.id LIMIT 1)
-;
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
-	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))), coalesce(leased_until > UTC_TIMESTAMP(6), 0)
-FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND open_key IS NOT NULL FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE topic = @topic AND open_key @operator @after ORDER BY open_key, id LIMIT @size;
 
--- name: claimOrdered, types
+-- name: claimOrdered, for some keys
 SELECT open_key, id FROM `outbox` FORCE INDEX (`outbox_order`)
-WHERE topic = ?1 AND open_key {from} ?2 ORDER BY open_key, id LIMIT ?3
-;
-SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-;
-SELECT f.id FROM `outbox` AS f FORCE INDEX (PRIMARY)
-WHERE f.id IN {ids} AND f.id = (
-	SELECT r.id FROM `outbox` AS r FORCE INDEX (`outbox_order`)
-	WHERE r.topic = f.topic AND r.open_key = f.open_key ORDER BY r.id LIMIT 1)
-;
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
-	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6)), coalesce(leased_until > UTC_TIMESTAMP(6), 0)
-FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND open_key IS NOT NULL FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: claimOrderedOnce
-SELECT open_key, id FROM `outbox` FORCE INDEX (`outbox_order`)
-WHERE topic = ?1 AND open_key {from} ?2 ORDER BY open_key, id LIMIT ?3
-;
-SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-;
-SELECT f.id FROM `outbox` AS f FORCE INDEX (PRIMARY)
-WHERE f.id IN {ids} AND f.id = (
-	SELECT r.id FROM `outbox` AS r FORCE INDEX (`outbox_order`)
-	WHERE r.topic = f.topic AND r.open_key = f.open_key ORDER BY r.id LIMIT 1)
-;
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
-	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))), coalesce(leased_until > UTC_TIMESTAMP(6), 0)
-FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND open_key IS NOT NULL FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: claimOrderedOnce, types
-SELECT open_key, id FROM `outbox` FORCE INDEX (`outbox_order`)
-WHERE topic = ?1 AND open_key {from} ?2 ORDER BY open_key, id LIMIT ?3
-;
-SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-;
-SELECT f.id FROM `outbox` AS f FORCE INDEX (PRIMARY)
-WHERE f.id IN {ids} AND f.id = (
-	SELECT r.id FROM `outbox` AS r FORCE INDEX (`outbox_order`)
-	WHERE r.topic = f.topic AND r.open_key = f.open_key ORDER BY r.id LIMIT 1)
-;
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
-	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6)), coalesce(leased_until > UTC_TIMESTAMP(6), 0)
-FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND open_key IS NOT NULL FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
-
--- name: lastKey
-WITH RECURSIVE keys(key, n) AS (
-	SELECT CAST(? AS text), 0
-	UNION ALL
-	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = ? AND r.ordering_key > keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-		ORDER BY r.ordering_key LIMIT 1), n + 1
-	FROM keys WHERE key IS NOT NULL AND n < 1000
-), near AS (
-	SELECT r.ordering_key AS key, r.id, CASE WHEN r.`tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS varchar(255) CHARACTER SET utf8mb4) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) THEN CASE WHEN r.dead_at IS NULL AND r.due_at <= UTC_TIMESTAMP(6) AND (r.leased_until IS NULL OR r.leased_until <= UTC_TIMESTAMP(6))
-		THEN 1 ELSE 0 END END AS due
-	FROM `outbox` AS r
-	WHERE r.topic = ? AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000) AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-	ORDER BY r.ordering_key, r.id LIMIT 20000
-), judged AS (
-	SELECT key, id, due, row_number() OVER w AS n, lag(key, 1, (SELECT key FROM keys WHERE n = 1000)) OVER w AS prior
-	FROM near WINDOW w AS (ORDER BY key, id)
-)
-SELECT coalesce((SELECT CASE WHEN due = 1 AND prior <> key THEN prior ELSE key END FROM judged
-	WHERE due = 1 AND prior <> key OR n = 20000 ORDER BY key, id LIMIT 1), '');
-
--- name: recentKeys
-WITH recent AS (
-	SELECT ordering_key FROM `outbox` FORCE INDEX (`outbox_recent`) WHERE topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL
-		AND due_at > (UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND) AND due_at <= UTC_TIMESTAMP(6) AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-	ORDER BY due_at DESC LIMIT 100
-)
-SELECT ordering_key FROM recent;
+WHERE topic = @topic AND open_key @operator @after AND open_key IN @keys ORDER BY open_key, id LIMIT @size;
 
 -- name: claimFair
 SELECT CAST(`tenant_id` AS CHAR), CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN id END FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` {from} ?2
-ORDER BY `tenant_id`, due_at, id LIMIT ?3
-;
-SELECT id FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` = ?2 AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND ?2 NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
-FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-FOR UPDATE SKIP LOCKED
-;
+WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` @operator @after
+ORDER BY `tenant_id`, due_at, id LIMIT @size;
+
+-- name: lease
 UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
+	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
+		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
 		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
 		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
+	lease_token = @token,
+	lease_owner = @owner,
+	leased_until = UTC_TIMESTAMP(6) + INTERVAL @lease MICROSECOND,
 	attempts = attempts + 1,
 	due_before_hold = NULL,
 	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+
+-- name: close
 UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
+	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
+		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
 		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
 		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
+	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN @blocks THEN true END,
 	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
 	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -919,218 +194,165 @@ UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	due_before_hold = NULL,
 	failing_since = NULL,
 	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
 
--- name: claimFair, types
-SELECT CAST(`tenant_id` AS CHAR), CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN id END FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` {from} ?2
-ORDER BY `tenant_id`, due_at, id LIMIT ?3
-;
+-- name: close, at most once
+UPDATE `outbox` FORCE INDEX (PRIMARY) SET
+	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
+		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
+		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
+		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
+		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN @blocks THEN true END,
+	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
+	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
+		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
+	lease_token = NULL,
+	lease_owner = NULL,
+	leased_until = NULL,
+	dead_at = UTC_TIMESTAMP(6),
+	due_before_hold = NULL,
+	failing_since = NULL,
+	updated_at = UTC_TIMESTAMP(6)
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+
+-- name: freeKeys
+SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)));
+
+-- name: freeKeys, with a paused type
+SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
+			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
+		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6));
+
+-- name: firstOfKeys
+SELECT f.id FROM `outbox` AS f FORCE INDEX (PRIMARY)
+WHERE f.id IN @ids AND f.id = (
+	SELECT r.id FROM `outbox` AS r FORCE INDEX (`outbox_order`)
+	WHERE r.topic = f.topic AND r.open_key = f.open_key ORDER BY r.id LIMIT 1);
+
+-- name: lockRuns
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
+	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
+	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
+	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))),
+	coalesce(leased_until > UTC_TIMESTAMP(6), 0)
+FROM `outbox` FORCE INDEX (PRIMARY)
+WHERE id IN @ids AND open_key IS NOT NULL @locking;
+
+-- name: lockRuns, at most once
+SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
+	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
+	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
+	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))),
+	coalesce(leased_until > UTC_TIMESTAMP(6), 0)
+FROM `outbox` FORCE INDEX (PRIMARY)
+WHERE id IN @ids AND open_key IS NOT NULL @locking;
+
+-- name: lockRuns, with a paused type
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
+	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
+	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
+	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
+			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
+		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6)),
+	coalesce(leased_until > UTC_TIMESTAMP(6), 0)
+FROM `outbox` FORCE INDEX (PRIMARY)
+WHERE id IN @ids AND open_key IS NOT NULL @locking;
+
+-- name: lockShare
 SELECT id FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` = ?2 AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND ?2 NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
+WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` = @tenant
+	AND due_at <= UTC_TIMESTAMP(6) AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	AND @tenant NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
+ORDER BY due_at, id LIMIT @share @locking;
+
+-- name: lockShare, with a paused type
+SELECT id FROM `outbox` FORCE INDEX (`outbox_due`)
+WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` = @tenant
+	AND due_at <= UTC_TIMESTAMP(6) AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	AND @tenant NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
+ORDER BY due_at, id LIMIT @share @locking;
+
+-- name: lockTenants
 SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_text END,
-	last_error_category = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
+@locking;
 
--- name: claimFairOnce
-SELECT CAST(`tenant_id` AS CHAR), CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN id END FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` {from} ?2
-ORDER BY `tenant_id`, due_at, id LIMIT ?3
-;
-SELECT id FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` = ?2 AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND ?2 NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
+-- name: lockTenants, at most once
 SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
+@locking;
 
--- name: claimFairOnce, types
-SELECT CAST(`tenant_id` AS CHAR), CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN id END FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` {from} ?2
-ORDER BY `tenant_id`, due_at, id LIMIT ?3
-;
-SELECT id FROM `outbox` FORCE INDEX (`outbox_due`)
-WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` = ?2 AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND ?2 NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED
-;
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
-	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
+-- name: lockTenants, with a paused type
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
 	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
 FROM `outbox` FORCE INDEX (PRIMARY)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
-	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
-		AND CAST(`tenant_id` AS CHAR) NOT IN (
-			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
+WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
+	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
-FOR UPDATE SKIP LOCKED
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
-;
-UPDATE `outbox` FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_text END,
-	last_error_category = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = UTC_TIMESTAMP(6),
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6));
+@locking;
 
--- name: lastTenant
-WITH RECURSIVE tenants(tenant, n) AS (
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` >= CAST(? AS varchar(255) CHARACTER SET utf8mb4) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), 0
-	UNION ALL
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` > tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), n + 1
-	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
-), near AS MATERIALIZED (
-	SELECT r.`tenant_id` AS tenant, CASE WHEN r.dead_at IS NULL AND r.due_at <= UTC_TIMESTAMP(6) AND (r.leased_until IS NULL OR r.leased_until <= UTC_TIMESTAMP(6))
-		THEN 1 ELSE 0 END AS due FROM `outbox` AS r
-	WHERE r.topic = ? AND r.`tenant_id` >= (SELECT tenant FROM tenants WHERE n = 1000) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-	ORDER BY r.`tenant_id`, r.due_at, r.id LIMIT 20000
+-- name: recentKeys
+WITH recent AS (
+	SELECT ordering_key FROM `outbox` FORCE INDEX (`outbox_recent`)
+	WHERE topic = @topic AND ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at > (UTC_TIMESTAMP(6) + INTERVAL @within MICROSECOND)
+		AND due_at <= UTC_TIMESTAMP(6) AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	ORDER BY due_at DESC LIMIT 100
 )
-SELECT coalesce(CAST(coalesce((SELECT tenant FROM near WHERE due = 1 ORDER BY tenant LIMIT 1),
-	CASE WHEN (SELECT count(*) FROM near) = 20000 THEN (SELECT tenant FROM near ORDER BY tenant DESC LIMIT 1) END)
-	AS text), '');
+SELECT ordering_key FROM recent;
 
 -- name: fairTopicsWithWork
 WITH t AS (
@@ -1173,12 +395,11 @@ WITH first AS (SELECT id FROM `outbox` LIMIT ?) SELECT count(*) FROM first;
 
 -- name: record
 SELECT r.id
-FROM (SELECT * FROM JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
+FROM (SELECT * FROM JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
-FOR UPDATE
-;
-UPDATE JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
+FOR UPDATE;
+UPDATE JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token',
 	status varchar(255) CHARACTER SET utf8mb4 PATH '$.status', refund int PATH '$.refund',
 	uncounted int PATH '$.uncounted', unsure int PATH '$.unsure', blocks int PATH '$.blocks',
@@ -1190,7 +411,8 @@ UPDATE JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token SET
 	r.failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
-	r.history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
+	r.history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE JSON_ARRAY_APPEND(
+		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END, '$', JSON_OBJECT(
 		'at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', r.attempts, 'status', o.status,
 		'category', o.category, 'code', o.code, 'owner', r.lease_owner)) COLLATE utf8mb4_bin END,
@@ -1215,12 +437,11 @@ WHERE r.id IN {ids};
 
 -- name: recordUnlocked
 SELECT r.id
-FROM (SELECT * FROM JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
+FROM (SELECT * FROM JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
-FOR UPDATE SKIP LOCKED
-;
-UPDATE JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
+FOR UPDATE SKIP LOCKED;
+UPDATE JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token',
 	status varchar(255) CHARACTER SET utf8mb4 PATH '$.status', refund int PATH '$.refund',
 	uncounted int PATH '$.uncounted', unsure int PATH '$.unsure', blocks int PATH '$.blocks',
@@ -1232,7 +453,8 @@ UPDATE JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token SET
 	r.failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
-	r.history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE JSON_ARRAY_APPEND(CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
+	r.history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE JSON_ARRAY_APPEND(
+		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END, '$', JSON_OBJECT(
 		'at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', r.attempts, 'status', o.status,
 		'category', o.category, 'code', o.code, 'owner', r.lease_owner)) COLLATE utf8mb4_bin END,
@@ -1257,20 +479,18 @@ WHERE r.id IN {ids};
 
 -- name: deleteSent
 SELECT r.id
-FROM (SELECT * FROM JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
+FROM (SELECT * FROM JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
-FOR UPDATE
-;
+FOR UPDATE;
 DELETE FROM `outbox` WHERE id IN {ids};
 
 -- name: deleteSentUnlocked
 SELECT r.id
-FROM (SELECT * FROM JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
+FROM (SELECT * FROM JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
-FOR UPDATE SKIP LOCKED
-;
+FOR UPDATE SKIP LOCKED;
 DELETE FROM `outbox` WHERE id IN {ids};
 
 -- name: recordSent
@@ -1284,10 +504,10 @@ UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	last_error_text = NULL,
 	sent_at = UTC_TIMESTAMP(6),
 	updated_at = UTC_TIMESTAMP(6)
-WHERE id IN {ids} AND history IS NULL AND (;
+WHERE id IN {ids} AND history IS NULL AND (@fence);
 
 -- name: deleteFenced
-DELETE FROM `outbox` WHERE id IN {ids} AND (;
+DELETE FROM `outbox` WHERE id IN {ids} AND (@fence);
 
 -- name: states
 WITH o AS (SELECT record_id FROM JSON_TABLE(?, '$[*]' COLUMNS (record_id bigint PATH '$.record_id')) AS o)

@@ -3,16 +3,18 @@
 -- name: insertOne
 INSERT INTO "outbox" ("tenant_id", topic, type, recipient, payload, headers, message_id, idempotency_key, replaces,
 	ordering_key, status, attempts, max_attempts, due_at, expires_at, created_at, updated_at)
-VALUES (CAST(? AS text), CAST(? AS text), CAST(? AS text), CAST(? AS text), CAST(? AS jsonb),
-	CAST(? AS jsonb), CAST(? AS uuid), CAST(? AS text), CAST(? AS bigint), CAST(? AS text), 'pending', 0, CAST(? AS integer),
-	coalesce(CAST(? AS timestamptz), statement_timestamp() + (?) * interval '1 microsecond'), CAST(? AS timestamptz), statement_timestamp(), statement_timestamp()) RETURNING id;
+VALUES (CAST($1 AS text), CAST($2 AS text), CAST($3 AS text), CAST($4 AS text), CAST($5 AS jsonb),
+	CAST($6 AS jsonb), CAST($7 AS uuid), CAST($8 AS text), CAST($9 AS bigint),
+	CAST($10 AS text), 'pending', 0, CAST($11 AS integer),
+	coalesce(CAST($12 AS timestamptz), statement_timestamp() + ($13) * interval '1 microsecond'), CAST($14 AS timestamptz), statement_timestamp(), statement_timestamp()) RETURNING id;
 
 -- name: insertOneKeyed
 INSERT INTO "outbox" ("tenant_id", topic, type, recipient, payload, headers, message_id, idempotency_key, replaces,
 	ordering_key, status, attempts, max_attempts, due_at, expires_at, created_at, updated_at)
-VALUES (CAST(? AS text), CAST(? AS text), CAST(? AS text), CAST(? AS text), CAST(? AS jsonb),
-	CAST(? AS jsonb), CAST(? AS uuid), CAST(? AS text), CAST(? AS bigint), CAST(? AS text), 'pending', 0, CAST(? AS integer),
-	coalesce(CAST(? AS timestamptz), statement_timestamp() + (?) * interval '1 microsecond'), CAST(? AS timestamptz), statement_timestamp(), statement_timestamp())
+VALUES (CAST($1 AS text), CAST($2 AS text), CAST($3 AS text), CAST($4 AS text), CAST($5 AS jsonb),
+	CAST($6 AS jsonb), CAST($7 AS uuid), CAST($8 AS text), CAST($9 AS bigint),
+	CAST($10 AS text), 'pending', 0, CAST($11 AS integer),
+	coalesce(CAST($12 AS timestamptz), statement_timestamp() + ($13) * interval '1 microsecond'), CAST($14 AS timestamptz), statement_timestamp(), statement_timestamp())
 ON CONFLICT ("tenant_id", idempotency_key) WHERE idempotency_key IS NOT NULL DO NOTHING RETURNING id;
 
 -- name: insert
@@ -23,13 +25,13 @@ SELECT CAST(m.tenant AS text), m.topic, m.type, m.recipient, m.payload, m.header
 	coalesce(m.due_at, statement_timestamp() + m.delay * interval '1 microsecond'), m.expires_at, statement_timestamp(), statement_timestamp()
 FROM (
 	SELECT a.id, a.n, a.payload, a.headers, a.message_id, a.key, a.ordering_key, a.due_at, a.expires_at,
-		coalesce(a.tenant, CAST(? AS text)) AS tenant, coalesce(a.topic, CAST(? AS text)) AS topic,
-		coalesce(a.type, CAST(? AS text)) AS type, coalesce(a.recipient, CAST(? AS text)) AS recipient,
-		coalesce(a.max_attempts, CAST(? AS integer)) AS max_attempts, coalesce(a.delay, CAST(? AS bigint)) AS delay
-	FROM ROWS FROM (jsonb_array_elements(CAST(? AS jsonb)), unnest(CAST(? AS bigint[]), CAST(? AS text[]),
-		CAST(? AS text[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS integer[]), CAST(? AS bigint[]),
-		CAST(? AS jsonb[]), CAST(? AS uuid[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS timestamptz[]),
-		CAST(? AS timestamptz[]))) WITH ORDINALITY
+		coalesce(a.tenant, CAST($1 AS text)) AS tenant, coalesce(a.topic, CAST($2 AS text)) AS topic,
+		coalesce(a.type, CAST($3 AS text)) AS type, coalesce(a.recipient, CAST($4 AS text)) AS recipient,
+		coalesce(a.max_attempts, CAST($5 AS integer)) AS max_attempts, coalesce(a.delay, CAST($6 AS bigint)) AS delay
+	FROM ROWS FROM (jsonb_array_elements(CAST($7 AS jsonb)), unnest(CAST($8 AS bigint[]), CAST($9 AS text[]),
+		CAST($10 AS text[]), CAST($11 AS text[]), CAST($12 AS text[]), CAST($13 AS integer[]), CAST($14 AS bigint[]),
+		CAST($15 AS jsonb[]), CAST($16 AS uuid[]), CAST($17 AS text[]), CAST($18 AS text[]), CAST($19 AS timestamptz[]),
+		CAST($20 AS timestamptz[]))) WITH ORDINALITY
 	AS a(payload, id, tenant, topic, type, recipient, max_attempts, delay, headers, message_id, key,
 		ordering_key, due_at, expires_at, n)) AS m
 ORDER BY m.n RETURNING id;
@@ -42,13 +44,13 @@ SELECT CAST(m.tenant AS text), m.topic, m.type, m.recipient, m.payload, m.header
 	coalesce(m.due_at, statement_timestamp() + m.delay * interval '1 microsecond'), m.expires_at, statement_timestamp(), statement_timestamp()
 FROM (
 	SELECT a.id, a.n, a.payload, a.headers, a.message_id, a.key, a.ordering_key, a.due_at, a.expires_at,
-		coalesce(a.tenant, CAST(? AS text)) AS tenant, coalesce(a.topic, CAST(? AS text)) AS topic,
-		coalesce(a.type, CAST(? AS text)) AS type, coalesce(a.recipient, CAST(? AS text)) AS recipient,
-		coalesce(a.max_attempts, CAST(? AS integer)) AS max_attempts, coalesce(a.delay, CAST(? AS bigint)) AS delay
-	FROM ROWS FROM (jsonb_array_elements(CAST(? AS jsonb)), unnest(CAST(? AS bigint[]), CAST(? AS text[]),
-		CAST(? AS text[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS integer[]), CAST(? AS bigint[]),
-		CAST(? AS jsonb[]), CAST(? AS uuid[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS timestamptz[]),
-		CAST(? AS timestamptz[]))) WITH ORDINALITY
+		coalesce(a.tenant, CAST($1 AS text)) AS tenant, coalesce(a.topic, CAST($2 AS text)) AS topic,
+		coalesce(a.type, CAST($3 AS text)) AS type, coalesce(a.recipient, CAST($4 AS text)) AS recipient,
+		coalesce(a.max_attempts, CAST($5 AS integer)) AS max_attempts, coalesce(a.delay, CAST($6 AS bigint)) AS delay
+	FROM ROWS FROM (jsonb_array_elements(CAST($7 AS jsonb)), unnest(CAST($8 AS bigint[]), CAST($9 AS text[]),
+		CAST($10 AS text[]), CAST($11 AS text[]), CAST($12 AS text[]), CAST($13 AS integer[]), CAST($14 AS bigint[]),
+		CAST($15 AS jsonb[]), CAST($16 AS uuid[]), CAST($17 AS text[]), CAST($18 AS text[]), CAST($19 AS timestamptz[]),
+		CAST($20 AS timestamptz[]))) WITH ORDINALITY
 	AS a(payload, id, tenant, topic, type, recipient, max_attempts, delay, headers, message_id, key,
 		ordering_key, due_at, expires_at, n)) AS m
 ORDER BY m.n
@@ -60,15 +62,15 @@ INSERT INTO "outbox" (id, "tenant_id", topic, type, recipient, payload, headers,
 SELECT m.id, CAST(m.tenant AS text), m.topic, m.type, m.recipient, m.payload, m.headers,
 	m.message_id, m.key, CASE WHEN m.key IS NOT NULL THEN 0 END, m.ordering_key, 'pending', 0, m.max_attempts,
 	coalesce(m.due_at, call.now + m.delay * interval '1 microsecond'), m.expires_at, call.now, call.now
-FROM (SELECT CAST(? AS timestamptz) AS now) AS call, (
+FROM (SELECT CAST($21 AS timestamptz) AS now) AS call, (
 	SELECT a.id, a.n, a.payload, a.headers, a.message_id, a.key, a.ordering_key, a.due_at, a.expires_at,
-		coalesce(a.tenant, CAST(? AS text)) AS tenant, coalesce(a.topic, CAST(? AS text)) AS topic,
-		coalesce(a.type, CAST(? AS text)) AS type, coalesce(a.recipient, CAST(? AS text)) AS recipient,
-		coalesce(a.max_attempts, CAST(? AS integer)) AS max_attempts, coalesce(a.delay, CAST(? AS bigint)) AS delay
-	FROM ROWS FROM (jsonb_array_elements(CAST(? AS jsonb)), unnest(CAST(? AS bigint[]), CAST(? AS text[]),
-		CAST(? AS text[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS integer[]), CAST(? AS bigint[]),
-		CAST(? AS jsonb[]), CAST(? AS uuid[]), CAST(? AS text[]), CAST(? AS text[]), CAST(? AS timestamptz[]),
-		CAST(? AS timestamptz[]))) WITH ORDINALITY
+		coalesce(a.tenant, CAST($1 AS text)) AS tenant, coalesce(a.topic, CAST($2 AS text)) AS topic,
+		coalesce(a.type, CAST($3 AS text)) AS type, coalesce(a.recipient, CAST($4 AS text)) AS recipient,
+		coalesce(a.max_attempts, CAST($5 AS integer)) AS max_attempts, coalesce(a.delay, CAST($6 AS bigint)) AS delay
+	FROM ROWS FROM (jsonb_array_elements(CAST($7 AS jsonb)), unnest(CAST($8 AS bigint[]), CAST($9 AS text[]),
+		CAST($10 AS text[]), CAST($11 AS text[]), CAST($12 AS text[]), CAST($13 AS integer[]), CAST($14 AS bigint[]),
+		CAST($15 AS jsonb[]), CAST($16 AS uuid[]), CAST($17 AS text[]), CAST($18 AS text[]), CAST($19 AS timestamptz[]),
+		CAST($20 AS timestamptz[]))) WITH ORDINALITY
 	AS a(payload, id, tenant, topic, type, recipient, max_attempts, delay, headers, message_id, key,
 		ordering_key, due_at, expires_at, n)) AS m
 ORDER BY m.n
@@ -123,11 +125,11 @@ SELECT '', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, -1
 WHERE pg_relation_size('"outbox"') < 1024 * 1024;
 
 -- name: claim
-UPDATE "outbox" SET
+UPDATE "outbox" SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -144,13 +146,14 @@ UPDATE "outbox" SET
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= statement_timestamp()
+		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= @from
 		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
-	ORDER BY due_at, id LIMIT ? ?
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
+	ORDER BY due_at, id LIMIT @limit @locking
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -159,12 +162,50 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
--- name: claim, types
-UPDATE "outbox" SET
+-- name: claim, at most once
+UPDATE "outbox" SET 
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
+		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
+		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	updated_at = statement_timestamp()
+WHERE id = ANY(ARRAY(
+	SELECT id FROM "outbox"
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= statement_timestamp()
+		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= @from
+		AND NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
+	ORDER BY due_at, id LIMIT @limit @locking
+))
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
+	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+		THEN coalesce(history -> -1 ->> 'owner', '') END,
+	ordering_key;
+
+-- name: claim, with a paused type
+UPDATE "outbox" SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -181,15 +222,16 @@ UPDATE "outbox" SET
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= statement_timestamp()
+		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= @from
 		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
 		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp())
-	ORDER BY due_at, id LIMIT ? ?
+	ORDER BY due_at, id LIMIT @limit @locking
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -198,88 +240,12 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
--- name: claimAtMostOnce
-UPDATE "outbox" SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(
-	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
-	ORDER BY due_at, id LIMIT ? ?
-))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
-
--- name: claimAtMostOnce, types
-UPDATE "outbox" SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(
-	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp())
-	ORDER BY due_at, id LIMIT ? ?
-))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
-
--- name: claimPast
-UPDATE "outbox" SET
+-- name: claim, until a time
+UPDATE "outbox" SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -296,128 +262,14 @@ UPDATE "outbox" SET
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp() AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= statement_timestamp() AND due_at < @until
+		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= @from
 		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
-	ORDER BY due_at, id LIMIT ? ?
-))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
-
--- name: claimPast, types
-UPDATE "outbox" SET
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(
-	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp() AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp())
-	ORDER BY due_at, id LIMIT ? ?
-))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
-
--- name: claimPastOnce
-UPDATE "outbox" SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(
-	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp() AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
-	ORDER BY due_at, id LIMIT ? ?
-))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
-
--- name: claimPastOnce, types
-UPDATE "outbox" SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(
-	SELECT id FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp() AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp())
-	ORDER BY due_at, id LIMIT ? ?
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
+	ORDER BY due_at, id LIMIT @limit @locking
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -427,11 +279,11 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	ordering_key;
 
 -- name: claimIDs
-UPDATE "outbox" SET
+UPDATE "outbox" SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -448,10 +300,9 @@ UPDATE "outbox" SET
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
-	WHERE id = ANY(ARRAY(SELECT CAST(t AS bigint) FROM json_array_elements_text(CAST(? AS json)) AS t))
-		AND status IN ('pending', 'processing')
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-	FOR UPDATE SKIP LOCKED
+	WHERE id = ANY(ARRAY(SELECT CAST(t AS bigint) FROM json_array_elements_text(CAST(@ids AS json)) AS t))
+		AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+	@locking
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -460,12 +311,12 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
--- name: claimIDsOnce
-UPDATE "outbox" SET
+-- name: claimIDs, at most once
+UPDATE "outbox" SET 
 	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
@@ -482,10 +333,9 @@ UPDATE "outbox" SET
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
-	WHERE id = ANY(ARRAY(SELECT CAST(t AS bigint) FROM json_array_elements_text(CAST(? AS json)) AS t))
-		AND status IN ('pending', 'processing')
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-	FOR UPDATE SKIP LOCKED
+	WHERE id = ANY(ARRAY(SELECT CAST(t AS bigint) FROM json_array_elements_text(CAST(@ids AS json)) AS t))
+		AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+	@locking
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -496,52 +346,61 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 
 -- name: claimOrdered
 WITH RECURSIVE walk(key, ids, taken, keys) AS (
-	SELECT CAST(? AS text), CAST(NULL AS bigint[]), 0, 0
+	SELECT CAST(@after AS text), CAST(NULL AS bigint[]), 0, 0
 	UNION ALL
 	SELECT h.key, run.ids, w.taken + coalesce(cardinality(run.ids), 0), w.keys + 1
 	FROM walk AS w
-	CROSS JOIN LATERAL (SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+	CROSS JOIN LATERAL (
+		SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+			AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			AND NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS free
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS free
 		FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND o.ordering_key > w.key ORDER BY o.ordering_key, o.id LIMIT 1) AS h
+		WHERE o.topic = @topic AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			AND o.ordering_key > w.key
+		ORDER BY o.ordering_key, o.id LIMIT 1) AS h
 	CROSS JOIN LATERAL (
 		SELECT array_agg(m.id) AS ids, min(m.id) FILTER (WHERE NOT m.due) AS stop, bool_or(m.leased) AS leased
 		FROM (
 			SELECT o.id, coalesce(leased_until > statement_timestamp(), false) AS leased,
 				dead_at IS NULL AND due_at <= statement_timestamp() AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS due
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS due
 			FROM "outbox" AS o
-			WHERE h.free AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-			ORDER BY o.ordering_key, o.id LIMIT {window}) AS m) AS near
+			WHERE h.free AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			ORDER BY o.ordering_key, o.id LIMIT @window) AS m) AS near
 	CROSS JOIN LATERAL (
 		SELECT CASE WHEN near.leased THEN NULL WHEN near.stop IS NULL THEN near.ids
 			ELSE near.ids[1:array_position(near.ids, near.stop) - 1] END AS ids) AS due
 	CROSS JOIN LATERAL (
 		SELECT max(l.id) AS id FROM (
-			SELECT o.id FROM "outbox" AS o WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			FOR UPDATE SKIP LOCKED) AS l) AS lowest
+			SELECT o.id FROM "outbox" AS o
+			WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			@locking) AS l) AS lowest
 	CROSS JOIN LATERAL (
 		SELECT count(*) AS n, max(l.id) AS last FROM (
 			SELECT o.id FROM "outbox" AS o
-			WHERE lowest.id IS NOT NULL AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
-				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) FOR UPDATE SKIP LOCKED) AS l) AS locked
+			WHERE lowest.id IS NOT NULL AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+				AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) @locking) AS l) AS locked
 	CROSS JOIN LATERAL (
 		SELECT CASE WHEN locked.n = cardinality(due.ids) AND locked.last = due.ids[locked.n]
-			THEN due.ids[1:least({run}, CAST(? AS integer) - w.taken)] END AS ids) AS run
-	WHERE w.taken < CAST(? AS integer) AND w.keys < 1000
+			THEN due.ids[1:least(@run, CAST(@limit AS integer) - w.taken)] END AS ids) AS run
+	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
 )
-UPDATE "outbox" SET
+UPDATE "outbox" SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -556,7 +415,7 @@ UPDATE "outbox" SET
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
 	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(? AS boolean) THEN true END
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
 WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -565,61 +424,153 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
-		SELECT CASE WHEN taken >= CAST(? AS integer) OR keys >= 1000 THEN key END
+		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
 		FROM walk ORDER BY keys DESC LIMIT 1) END;
 
--- name: claimOrdered, types
+-- name: claimOrdered, at most once
 WITH RECURSIVE walk(key, ids, taken, keys) AS (
-	SELECT CAST(? AS text), CAST(NULL AS bigint[]), 0, 0
+	SELECT CAST(@after AS text), CAST(NULL AS bigint[]), 0, 0
 	UNION ALL
 	SELECT h.key, run.ids, w.taken + coalesce(cardinality(run.ids), 0), w.keys + 1
 	FROM walk AS w
-	CROSS JOIN LATERAL (SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+	CROSS JOIN LATERAL (
+		SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+			AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			AND NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp()) AS free
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS free
 		FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND o.ordering_key > w.key ORDER BY o.ordering_key, o.id LIMIT 1) AS h
+		WHERE o.topic = @topic AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			AND o.ordering_key > w.key
+		ORDER BY o.ordering_key, o.id LIMIT 1) AS h
 	CROSS JOIN LATERAL (
 		SELECT array_agg(m.id) AS ids, min(m.id) FILTER (WHERE NOT m.due) AS stop, bool_or(m.leased) AS leased
 		FROM (
 			SELECT o.id, coalesce(leased_until > statement_timestamp(), false) AS leased,
 				dead_at IS NULL AND due_at <= statement_timestamp() AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp()) AS due
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS due
 			FROM "outbox" AS o
-			WHERE h.free AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-			ORDER BY o.ordering_key, o.id LIMIT {window}) AS m) AS near
+			WHERE h.free AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			ORDER BY o.ordering_key, o.id LIMIT @window) AS m) AS near
 	CROSS JOIN LATERAL (
 		SELECT CASE WHEN near.leased THEN NULL WHEN near.stop IS NULL THEN near.ids
 			ELSE near.ids[1:array_position(near.ids, near.stop) - 1] END AS ids) AS due
 	CROSS JOIN LATERAL (
 		SELECT max(l.id) AS id FROM (
-			SELECT o.id FROM "outbox" AS o WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			FOR UPDATE SKIP LOCKED) AS l) AS lowest
+			SELECT o.id FROM "outbox" AS o
+			WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			@locking) AS l) AS lowest
 	CROSS JOIN LATERAL (
 		SELECT count(*) AS n, max(l.id) AS last FROM (
 			SELECT o.id FROM "outbox" AS o
-			WHERE lowest.id IS NOT NULL AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
-				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) FOR UPDATE SKIP LOCKED) AS l) AS locked
+			WHERE lowest.id IS NOT NULL AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+				AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) @locking) AS l) AS locked
 	CROSS JOIN LATERAL (
 		SELECT CASE WHEN locked.n = cardinality(due.ids) AND locked.last = due.ids[locked.n]
-			THEN due.ids[1:least({run}, CAST(? AS integer) - w.taken)] END AS ids) AS run
-	WHERE w.taken < CAST(? AS integer) AND w.keys < 1000
+			THEN due.ids[1:least(@run, CAST(@limit AS integer) - w.taken)] END AS ids) AS run
+	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
 )
-UPDATE "outbox" SET
+UPDATE "outbox" SET 
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
+		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
+		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	updated_at = statement_timestamp(),
+	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
+WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
+	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+		THEN coalesce(history -> -1 ->> 'owner', '') END,
+	ordering_key,
+	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
+		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
+		FROM walk ORDER BY keys DESC LIMIT 1) END;
+
+-- name: claimOrdered, with a paused type
+WITH RECURSIVE walk(key, ids, taken, keys) AS (
+	SELECT CAST(@after AS text), CAST(NULL AS bigint[]), 0, 0
+	UNION ALL
+	SELECT h.key, run.ids, w.taken + coalesce(cardinality(run.ids), 0), w.keys + 1
+	FROM walk AS w
+	CROSS JOIN LATERAL (
+		SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+			AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			AND NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
+			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
+		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp()) AS free
+		FROM "outbox" AS o
+		WHERE o.topic = @topic AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			AND o.ordering_key > w.key
+		ORDER BY o.ordering_key, o.id LIMIT 1) AS h
+	CROSS JOIN LATERAL (
+		SELECT array_agg(m.id) AS ids, min(m.id) FILTER (WHERE NOT m.due) AS stop, bool_or(m.leased) AS leased
+		FROM (
+			SELECT o.id, coalesce(leased_until > statement_timestamp(), false) AS leased,
+				dead_at IS NULL AND due_at <= statement_timestamp() AND "tenant_id" NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
+			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
+		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp()) AS due
+			FROM "outbox" AS o
+			WHERE h.free AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			ORDER BY o.ordering_key, o.id LIMIT @window) AS m) AS near
+	CROSS JOIN LATERAL (
+		SELECT CASE WHEN near.leased THEN NULL WHEN near.stop IS NULL THEN near.ids
+			ELSE near.ids[1:array_position(near.ids, near.stop) - 1] END AS ids) AS due
+	CROSS JOIN LATERAL (
+		SELECT max(l.id) AS id FROM (
+			SELECT o.id FROM "outbox" AS o
+			WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			@locking) AS l) AS lowest
+	CROSS JOIN LATERAL (
+		SELECT count(*) AS n, max(l.id) AS last FROM (
+			SELECT o.id FROM "outbox" AS o
+			WHERE lowest.id IS NOT NULL AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+				AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) @locking) AS l) AS locked
+	CROSS JOIN LATERAL (
+		SELECT CASE WHEN locked.n = cardinality(due.ids) AND locked.last = due.ids[locked.n]
+			THEN due.ids[1:least(@run, CAST(@limit AS integer) - w.taken)] END AS ids) AS run
+	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
+)
+UPDATE "outbox" SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -634,7 +585,7 @@ UPDATE "outbox" SET
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
 	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(? AS boolean) THEN true END
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
 WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -643,57 +594,181 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
-		SELECT CASE WHEN taken >= CAST(? AS integer) OR keys >= 1000 THEN key END
+		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
 		FROM walk ORDER BY keys DESC LIMIT 1) END;
 
--- name: claimOrderedOnce
+-- name: claimOrdered, for some keys
 WITH RECURSIVE walk(key, ids, taken, keys) AS (
-	SELECT CAST(? AS text), CAST(NULL AS bigint[]), 0, 0
+	SELECT CAST(@after AS text), CAST(NULL AS bigint[]), 0, 0
 	UNION ALL
 	SELECT h.key, run.ids, w.taken + coalesce(cardinality(run.ids), 0), w.keys + 1
 	FROM walk AS w
-	CROSS JOIN LATERAL (SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
+	CROSS JOIN LATERAL (
+		SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+			AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			AND NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS free
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS free
 		FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND o.ordering_key > w.key ORDER BY o.ordering_key, o.id LIMIT 1) AS h
+		WHERE o.topic = @topic AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			AND o.ordering_key = (
+			SELECT min(k) FROM json_array_elements_text(CAST(@keys_json AS json)) AS k WHERE k > w.key)
+		ORDER BY o.ordering_key, o.id LIMIT 1) AS h
 	CROSS JOIN LATERAL (
 		SELECT array_agg(m.id) AS ids, min(m.id) FILTER (WHERE NOT m.due) AS stop, bool_or(m.leased) AS leased
 		FROM (
 			SELECT o.id, coalesce(leased_until > statement_timestamp(), false) AS leased,
 				dead_at IS NULL AND due_at <= statement_timestamp() AND "tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS due
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AS due
 			FROM "outbox" AS o
-			WHERE h.free AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-			ORDER BY o.ordering_key, o.id LIMIT {window}) AS m) AS near
+			WHERE h.free AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+			ORDER BY o.ordering_key, o.id LIMIT @window) AS m) AS near
 	CROSS JOIN LATERAL (
 		SELECT CASE WHEN near.leased THEN NULL WHEN near.stop IS NULL THEN near.ids
 			ELSE near.ids[1:array_position(near.ids, near.stop) - 1] END AS ids) AS due
 	CROSS JOIN LATERAL (
 		SELECT max(l.id) AS id FROM (
-			SELECT o.id FROM "outbox" AS o WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			FOR UPDATE SKIP LOCKED) AS l) AS lowest
+			SELECT o.id FROM "outbox" AS o
+			WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			@locking) AS l) AS lowest
 	CROSS JOIN LATERAL (
 		SELECT count(*) AS n, max(l.id) AS last FROM (
 			SELECT o.id FROM "outbox" AS o
-			WHERE lowest.id IS NOT NULL AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
-				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) FOR UPDATE SKIP LOCKED) AS l) AS locked
+			WHERE lowest.id IS NOT NULL AND o.topic = @topic
+				AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
+				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+				AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
+				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) @locking) AS l) AS locked
 	CROSS JOIN LATERAL (
 		SELECT CASE WHEN locked.n = cardinality(due.ids) AND locked.last = due.ids[locked.n]
-			THEN due.ids[1:least({run}, CAST(? AS integer) - w.taken)] END AS ids) AS run
-	WHERE w.taken < CAST(? AS integer) AND w.keys < 1000
+			THEN due.ids[1:least(@run, CAST(@limit AS integer) - w.taken)] END AS ids) AS run
+	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
 )
-UPDATE "outbox" SET
+UPDATE "outbox" SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
+		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	updated_at = statement_timestamp(),
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
+WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
+	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+		THEN coalesce(history -> -1 ->> 'owner', '') END,
+	ordering_key,
+	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
+		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
+		FROM walk ORDER BY keys DESC LIMIT 1) END;
+
+-- name: claimFair
+WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
+	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
+		WHERE o.topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND o."tenant_id" >= CAST(@after AS text) ORDER BY o."tenant_id" LIMIT 1),
+		CAST(NULL AS bigint[]), 0, 0
+	UNION ALL
+	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
+		WHERE o.topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND o."tenant_id" > w.tenant ORDER BY o."tenant_id" LIMIT 1),
+		r.ids, w.taken + coalesce(cardinality(r.ids), 0), w.tenants + 1
+	FROM walk AS w
+	CROSS JOIN LATERAL (
+		SELECT (array_agg(l.id))[1:CAST(@limit AS integer) - w.taken] AS ids FROM (
+			SELECT o.id FROM "outbox" AS o
+			WHERE NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND w.tenant NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
+				AND o.topic = @topic AND o."tenant_id" = w.tenant
+				AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+				AND due_at <= statement_timestamp() AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			ORDER BY o.due_at, o.id LIMIT @run @locking) AS l) AS r
+	WHERE w.tenant IS NOT NULL AND w.taken < CAST(@limit AS integer) AND w.tenants < 1000
+), wanted AS MATERIALIZED (
+	SELECT unnest(ids) AS id FROM walk
+)
+UPDATE "outbox" SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
+		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	updated_at = statement_timestamp()
+WHERE id = ANY(ARRAY(SELECT id FROM wanted))
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
+	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+		THEN coalesce(history -> -1 ->> 'owner', '') END,
+	ordering_key,
+	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
+		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
+
+-- name: claimFair, at most once
+WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
+	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
+		WHERE o.topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND o."tenant_id" >= CAST(@after AS text) ORDER BY o."tenant_id" LIMIT 1),
+		CAST(NULL AS bigint[]), 0, 0
+	UNION ALL
+	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
+		WHERE o.topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND o."tenant_id" > w.tenant ORDER BY o."tenant_id" LIMIT 1),
+		r.ids, w.taken + coalesce(cardinality(r.ids), 0), w.tenants + 1
+	FROM walk AS w
+	CROSS JOIN LATERAL (
+		SELECT (array_agg(l.id))[1:CAST(@limit AS integer) - w.taken] AS ids FROM (
+			SELECT o.id FROM "outbox" AS o
+			WHERE NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND w.tenant NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
+				AND o.topic = @topic AND o."tenant_id" = w.tenant
+				AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+				AND due_at <= statement_timestamp() AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			ORDER BY o.due_at, o.id LIMIT @run @locking) AS l) AS r
+	WHERE w.tenant IS NOT NULL AND w.taken < CAST(@limit AS integer) AND w.tenants < 1000
+), wanted AS MATERIALIZED (
+	SELECT unnest(ids) AS id FROM walk
+)
+UPDATE "outbox" SET 
 	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
@@ -707,111 +782,92 @@ UPDATE "outbox" SET
 	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN NULL WHEN CAST(? AS boolean) THEN true END
-WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
+	updated_at = statement_timestamp()
+WHERE id = ANY(ARRAY(SELECT id FROM wanted))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
-	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
-		SELECT CASE WHEN taken >= CAST(? AS integer) OR keys >= 1000 THEN key END
-		FROM walk ORDER BY keys DESC LIMIT 1) END;
+	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
+		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
 
--- name: claimOrderedOnce, types
-WITH RECURSIVE walk(key, ids, taken, keys) AS (
-	SELECT CAST(? AS text), CAST(NULL AS bigint[]), 0, 0
+-- name: claimFair, with a paused type
+WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
+	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
+		WHERE o.topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND o."tenant_id" >= CAST(@after AS text) ORDER BY o."tenant_id" LIMIT 1),
+		CAST(NULL AS bigint[]), 0, 0
 	UNION ALL
-	SELECT h.key, run.ids, w.taken + coalesce(cardinality(run.ids), 0), w.keys + 1
+	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
+		WHERE o.topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND o."tenant_id" > w.tenant ORDER BY o."tenant_id" LIMIT 1),
+		r.ids, w.taken + coalesce(cardinality(r.ids), 0), w.tenants + 1
 	FROM walk AS w
-	CROSS JOIN LATERAL (SELECT o.ordering_key AS key, o.id, sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND "tenant_id" NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp()) AS free
-		FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND o.ordering_key > w.key ORDER BY o.ordering_key, o.id LIMIT 1) AS h
 	CROSS JOIN LATERAL (
-		SELECT array_agg(m.id) AS ids, min(m.id) FILTER (WHERE NOT m.due) AS stop, bool_or(m.leased) AS leased
-		FROM (
-			SELECT o.id, coalesce(leased_until > statement_timestamp(), false) AS leased,
-				dead_at IS NULL AND due_at <= statement_timestamp() AND "tenant_id" NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp()) AS due
-			FROM "outbox" AS o
-			WHERE h.free AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-			ORDER BY o.ordering_key, o.id LIMIT {window}) AS m) AS near
-	CROSS JOIN LATERAL (
-		SELECT CASE WHEN near.leased THEN NULL WHEN near.stop IS NULL THEN near.ids
-			ELSE near.ids[1:array_position(near.ids, near.stop) - 1] END AS ids) AS due
-	CROSS JOIN LATERAL (
-		SELECT max(l.id) AS id FROM (
-			SELECT o.id FROM "outbox" AS o WHERE o.id = due.ids[1] AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			FOR UPDATE SKIP LOCKED) AS l) AS lowest
-	CROSS JOIN LATERAL (
-		SELECT count(*) AS n, max(l.id) AS last FROM (
+		SELECT (array_agg(l.id))[1:CAST(@limit AS integer) - w.taken] AS ids FROM (
 			SELECT o.id FROM "outbox" AS o
-			WHERE lowest.id IS NOT NULL AND o.topic = ? AND (o.ordering_key, o.id) >= (h.key, h.id) AND o.ordering_key <= h.key AND o.ordering_key >= h.key
-				AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-		AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.ordering_key, o.id LIMIT cardinality(due.ids) FOR UPDATE SKIP LOCKED) AS l) AS locked
-	CROSS JOIN LATERAL (
-		SELECT CASE WHEN locked.n = cardinality(due.ids) AND locked.last = due.ids[locked.n]
-			THEN due.ids[1:least({run}, CAST(? AS integer) - w.taken)] END AS ids) AS run
-	WHERE w.taken < CAST(? AS integer) AND w.keys < 1000
+			WHERE NOT EXISTS (
+			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND w.tenant NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
+			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
+		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp())
+				AND o.topic = @topic AND o."tenant_id" = w.tenant
+				AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+				AND due_at <= statement_timestamp() AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+			ORDER BY o.due_at, o.id LIMIT @run @locking) AS l) AS r
+	WHERE w.tenant IS NOT NULL AND w.taken < CAST(@limit AS integer) AND w.tenants < 1000
+), wanted AS MATERIALIZED (
+	SELECT unnest(ids) AS id FROM walk
 )
-UPDATE "outbox" SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
+UPDATE "outbox" SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
 		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
 			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN NULL WHEN CAST(? AS boolean) THEN true END
-WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	updated_at = statement_timestamp()
+WHERE id = ANY(ARRAY(SELECT id FROM wanted))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
-	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
-		SELECT CASE WHEN taken >= CAST(? AS integer) OR keys >= 1000 THEN key END
-		FROM walk ORDER BY keys DESC LIMIT 1) END;
+	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
+		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
 
 -- name: lastKey
 WITH RECURSIVE keys(key, n) AS (
-	SELECT CAST(? AS text), 0
+	SELECT CAST(@after AS text), 0
 	UNION ALL
-	SELECT (SELECT r.ordering_key FROM "outbox" AS r WHERE r.topic = ? AND r.ordering_key > keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+	SELECT (SELECT r.ordering_key FROM "outbox" AS r WHERE r.topic = @topic AND r.ordering_key > keys.key
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 		ORDER BY r.ordering_key LIMIT 1), n + 1
 	FROM keys WHERE key IS NOT NULL AND n < 1000
 ), near AS (
 	SELECT r.ordering_key AS key, r.id, CASE WHEN r."tenant_id" NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) THEN CASE WHEN r.dead_at IS NULL AND r.due_at <= statement_timestamp() AND (r.leased_until IS NULL OR r.leased_until <= statement_timestamp())
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
+		THEN CASE WHEN r.dead_at IS NULL AND r.due_at <= statement_timestamp() AND (r.leased_until IS NULL OR r.leased_until <= statement_timestamp())
 		THEN 1 ELSE 0 END END AS due
 	FROM "outbox" AS r
-	WHERE r.topic = ? AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000) AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+	WHERE r.topic = @topic AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000)
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 	ORDER BY r.ordering_key, r.id LIMIT 20000
 ), judged AS (
 	SELECT key, id, due, row_number() OVER w AS n, lag(key, 1, (SELECT key FROM keys WHERE n = 1000)) OVER w AS prior
@@ -820,249 +876,40 @@ WITH RECURSIVE keys(key, n) AS (
 SELECT coalesce((SELECT CASE WHEN due = 1 AND prior <> key THEN prior ELSE key END FROM judged
 	WHERE due = 1 AND prior <> key OR n = 20000 ORDER BY key, id LIMIT 1), '');
 
--- name: recentKeys
-WITH recent AS (
-	SELECT ordering_key FROM "outbox" WHERE topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL
-		AND due_at > (statement_timestamp() + (?) * interval '1 microsecond') AND due_at <= statement_timestamp() AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-	ORDER BY due_at DESC LIMIT 100
-)
-SELECT ordering_key FROM recent;
-
--- name: claimFair
-WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" >= CAST(? AS text) ORDER BY o."tenant_id" LIMIT 1),
-		CAST(NULL AS bigint[]), 0, 0
-	UNION ALL
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" > w.tenant ORDER BY o."tenant_id" LIMIT 1),
-		r.ids, w.taken + coalesce(cardinality(r.ids), 0), w.tenants + 1
-	FROM walk AS w
-	CROSS JOIN LATERAL (
-		SELECT (array_agg(l.id))[1:CAST(? AS integer) - w.taken] AS ids FROM (
-			SELECT o.id FROM "outbox" AS o
-			WHERE NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND w.tenant NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
-				AND o.topic = ? AND o."tenant_id" = w.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.due_at, o.id LIMIT {run} FOR UPDATE SKIP LOCKED) AS l) AS r
-	WHERE w.tenant IS NOT NULL AND w.taken < CAST(? AS integer) AND w.tenants < 1000
-), wanted AS MATERIALIZED (
-	SELECT unnest(ids) AS id FROM walk
-)
-UPDATE "outbox" SET
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(SELECT id FROM wanted))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
-	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
-		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
-
--- name: claimFair, types
-WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" >= CAST(? AS text) ORDER BY o."tenant_id" LIMIT 1),
-		CAST(NULL AS bigint[]), 0, 0
-	UNION ALL
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" > w.tenant ORDER BY o."tenant_id" LIMIT 1),
-		r.ids, w.taken + coalesce(cardinality(r.ids), 0), w.tenants + 1
-	FROM walk AS w
-	CROSS JOIN LATERAL (
-		SELECT (array_agg(l.id))[1:CAST(? AS integer) - w.taken] AS ids FROM (
-			SELECT o.id FROM "outbox" AS o
-			WHERE NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND w.tenant NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp())
-				AND o.topic = ? AND o."tenant_id" = w.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.due_at, o.id LIMIT {run} FOR UPDATE SKIP LOCKED) AS l) AS r
-	WHERE w.tenant IS NOT NULL AND w.taken < CAST(? AS integer) AND w.tenants < 1000
-), wanted AS MATERIALIZED (
-	SELECT unnest(ids) AS id FROM walk
-)
-UPDATE "outbox" SET
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(SELECT id FROM wanted))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
-	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
-		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
-
--- name: claimFairOnce
-WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" >= CAST(? AS text) ORDER BY o."tenant_id" LIMIT 1),
-		CAST(NULL AS bigint[]), 0, 0
-	UNION ALL
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" > w.tenant ORDER BY o."tenant_id" LIMIT 1),
-		r.ids, w.taken + coalesce(cardinality(r.ids), 0), w.tenants + 1
-	FROM walk AS w
-	CROSS JOIN LATERAL (
-		SELECT (array_agg(l.id))[1:CAST(? AS integer) - w.taken] AS ids FROM (
-			SELECT o.id FROM "outbox" AS o
-			WHERE NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND w.tenant NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp()))
-				AND o.topic = ? AND o."tenant_id" = w.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.due_at, o.id LIMIT {run} FOR UPDATE SKIP LOCKED) AS l) AS r
-	WHERE w.tenant IS NOT NULL AND w.taken < CAST(? AS integer) AND w.tenants < 1000
-), wanted AS MATERIALIZED (
-	SELECT unnest(ids) AS id FROM walk
-)
-UPDATE "outbox" SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(SELECT id FROM wanted))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
-	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
-		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
-
--- name: claimFairOnce, types
-WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" >= CAST(? AS text) ORDER BY o."tenant_id" LIMIT 1),
-		CAST(NULL AS bigint[]), 0, 0
-	UNION ALL
-	SELECT (SELECT o."tenant_id" FROM "outbox" AS o
-		WHERE o.topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" > w.tenant ORDER BY o."tenant_id" LIMIT 1),
-		r.ids, w.taken + coalesce(cardinality(r.ids), 0), w.tenants + 1
-	FROM walk AS w
-	CROSS JOIN LATERAL (
-		SELECT (array_agg(l.id))[1:CAST(? AS integer) - w.taken] AS ids FROM (
-			SELECT o.id FROM "outbox" AS o
-			WHERE NOT EXISTS (
-			SELECT 1 FROM "outbox_lanes" AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND w.tenant NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM "outbox_lanes" AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM "outbox_lanes") AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > statement_timestamp())
-				AND o.topic = ? AND o."tenant_id" = w.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
-				AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-			ORDER BY o.due_at, o.id LIMIT {run} FOR UPDATE SKIP LOCKED) AS l) AS r
-	WHERE w.tenant IS NOT NULL AND w.taken < CAST(? AS integer) AND w.tenants < 1000
-), wanted AS MATERIALIZED (
-	SELECT unnest(ids) AS id FROM walk
-)
-UPDATE "outbox" SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (?) * interval '1 microsecond' END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
-	updated_at = statement_timestamp()
-WHERE id = ANY(ARRAY(SELECT id FROM wanted))
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
-	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
-		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
-	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
-		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
-
 -- name: lastTenant
 WITH RECURSIVE tenants(tenant, n) AS (
 	SELECT (SELECT r."tenant_id" FROM "outbox" AS r
-		WHERE r.topic = ? AND r."tenant_id" >= CAST(? AS text) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		WHERE r.topic = @topic AND r."tenant_id" >= CAST(@after AS text)
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 		ORDER BY r."tenant_id" LIMIT 1), 0
 	UNION ALL
 	SELECT (SELECT r."tenant_id" FROM "outbox" AS r
-		WHERE r.topic = ? AND r."tenant_id" > tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		WHERE r.topic = @topic AND r."tenant_id" > tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 		ORDER BY r."tenant_id" LIMIT 1), n + 1
 	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
 ), near AS MATERIALIZED (
-	SELECT r."tenant_id" AS tenant, CASE WHEN r.dead_at IS NULL AND r.due_at <= statement_timestamp() AND (r.leased_until IS NULL OR r.leased_until <= statement_timestamp())
-		THEN 1 ELSE 0 END AS due FROM "outbox" AS r
-	WHERE r.topic = ? AND r."tenant_id" >= (SELECT tenant FROM tenants WHERE n = 1000) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+	SELECT r."tenant_id" AS tenant,
+		CASE WHEN r.dead_at IS NULL AND r.due_at <= statement_timestamp() AND (r.leased_until IS NULL OR r.leased_until <= statement_timestamp())
+		THEN 1 ELSE 0 END AS due
+	FROM "outbox" AS r
+	WHERE r.topic = @topic AND r."tenant_id" >= (SELECT tenant FROM tenants WHERE n = 1000)
+		AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	ORDER BY r."tenant_id", r.due_at, r.id LIMIT 20000
 )
 SELECT coalesce(CAST(coalesce((SELECT tenant FROM near WHERE due = 1 ORDER BY tenant LIMIT 1),
 	CASE WHEN (SELECT count(*) FROM near) = 20000 THEN (SELECT tenant FROM near ORDER BY tenant DESC LIMIT 1) END)
 	AS text), '');
+
+-- name: recentKeys
+WITH recent AS (
+	SELECT ordering_key FROM "outbox"
+	WHERE topic = @topic AND ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at > (statement_timestamp() + (@within) * interval '1 microsecond')
+		AND due_at <= statement_timestamp() AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+	ORDER BY due_at DESC LIMIT 100
+)
+SELECT ordering_key FROM recent;
 
 -- name: fairTopicsWithWork
 WITH t AS MATERIALIZED (SELECT * FROM json_array_elements_text(CAST(? AS json)) AS t(text)), w AS MATERIALIZED (SELECT t.text, CASE WHEN (
@@ -1118,7 +965,7 @@ WITH first AS (SELECT id FROM "outbox" LIMIT ?) SELECT count(*) FROM first;
 
 -- name: record
 WITH o AS MATERIALIZED (
-	SELECT * FROM json_to_recordset(CAST(? AS json)) AS o(record_id bigint, token text, status text, refund integer,
+	SELECT * FROM json_to_recordset(CAST(@outcomes AS json)) AS o(record_id bigint, token text, status text, refund integer,
 		uncounted integer, unsure integer, blocks integer, delay bigint, until bigint, category text, code text, error_text text,
 		external text)
 )
@@ -1151,7 +998,7 @@ RETURNING id;
 
 -- name: recordUnlocked
 WITH o AS MATERIALIZED (
-	SELECT * FROM json_to_recordset(CAST(? AS json)) AS o(record_id bigint, token text, status text, refund integer,
+	SELECT * FROM json_to_recordset(CAST(@outcomes AS json)) AS o(record_id bigint, token text, status text, refund integer,
 		uncounted integer, unsure integer, blocks integer, delay bigint, until bigint, category text, code text, error_text text,
 		external text)
 )
@@ -1185,15 +1032,15 @@ RETURNING id;
 
 -- name: deleteSent
 DELETE FROM "outbox" AS r
-WHERE r.lease_token = CAST(? AS jsonb) ->> (width_bucket(r.id, CAST(? AS bigint[])) - 1)
-	AND r.id = ANY(CAST(? AS bigint[]))
+WHERE r.lease_token = CAST(@tokens AS jsonb) ->> (width_bucket(r.id, CAST(@starts AS bigint[])) - 1)
+	AND r.id = ANY(CAST(@ids AS bigint[]))
 RETURNING id;
 
 -- name: deleteSentUnlocked
 DELETE FROM "outbox" AS r
-WHERE r.lease_token = CAST(? AS jsonb) ->> (width_bucket(r.id, CAST(? AS bigint[])) - 1)
+WHERE r.lease_token = CAST(@tokens AS jsonb) ->> (width_bucket(r.id, CAST(@starts AS bigint[])) - 1)
 	AND r.id = ANY(ARRAY(
-	SELECT f.id FROM "outbox" AS f WHERE f.id = ANY(CAST(? AS bigint[])) FOR UPDATE SKIP LOCKED))
+	SELECT f.id FROM "outbox" AS f WHERE f.id = ANY(CAST(@ids AS bigint[])) FOR UPDATE SKIP LOCKED))
 RETURNING id;
 
 -- name: recordSent
@@ -1212,9 +1059,9 @@ UPDATE "outbox" AS r SET
 	sent_at = statement_timestamp(),
 	failing_since = NULL,
 	updated_at = statement_timestamp()
-FROM (SELECT CAST(? AS jsonb) AS externals, 'sent' AS status, NULL AS category, NULL AS code) AS o
-WHERE r.lease_token = CAST(? AS jsonb) ->> (width_bucket(r.id, CAST(? AS bigint[])) - 1)
-	AND r.id = ANY(CAST(? AS bigint[]))
+FROM (SELECT CAST(@externals AS jsonb) AS externals, 'sent' AS status, NULL AS category, NULL AS code) AS o
+WHERE r.lease_token = CAST(@tokens AS jsonb) ->> (width_bucket(r.id, CAST(@starts AS bigint[])) - 1)
+	AND r.id = ANY(CAST(@ids AS bigint[]))
 RETURNING id;
 
 -- name: states

@@ -3,12 +3,14 @@
 -- name: insertOne
 INSERT INTO `outbox` (`tenant_id`, topic, type, recipient, payload, headers, message_id, idempotency_key, replaces,
 	ordering_key, status, attempts, max_attempts, due_at, expires_at, created_at, updated_at)
-VALUES (CAST(? AS text), ?, ?, ?, ?, ?, ?, ?, ?, ?, 'pending', 0, ?, coalesce(?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6))), ?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) RETURNING id;
+VALUES (CAST(? AS text), ?, ?, ?, ?, ?, ?, ?, ?,
+	?, 'pending', 0, ?, coalesce(?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6))), ?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) RETURNING id;
 
 -- name: insertOneKeyed
 INSERT INTO `outbox` (`tenant_id`, topic, type, recipient, payload, headers, message_id, idempotency_key, replaces,
 	ordering_key, status, attempts, max_attempts, due_at, expires_at, created_at, updated_at)
-VALUES (CAST(? AS text), ?, ?, ?, ?, ?, ?, ?, ?, ?, 'pending', 0, ?, coalesce(?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6))), ?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+VALUES (CAST(? AS text), ?, ?, ?, ?, ?, ?, ?, ?,
+	?, 'pending', 0, ?, coalesce(?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6))), ?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 ON CONFLICT (`tenant_id`, idempotency_key) WHERE idempotency_key IS NOT NULL DO NOTHING RETURNING id;
 
 -- name: insert
@@ -71,11 +73,11 @@ UNION ALL
 SELECT text, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, work FROM w WHERE work > 0;
 
 -- name: claim
-UPDATE `outbox` SET
+UPDATE `outbox` SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -94,13 +96,14 @@ UPDATE `outbox` SET
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 WHERE id IN (
 	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= @from
 		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
-	ORDER BY due_at, id LIMIT ?
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
+	ORDER BY due_at, id LIMIT @limit
 )
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -108,12 +111,51 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
 
--- name: claim, types
-UPDATE `outbox` SET
+-- name: claim, at most once
+UPDATE `outbox` SET 
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
+		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
+		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
+		ELSE '[]' END, '$[#]', json_object(
+		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
+		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
+	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+WHERE id IN (
+	SELECT id FROM `outbox`
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= @from
+		AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
+	ORDER BY due_at, id LIMIT @limit
+)
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
+	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
+	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
+		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+
+-- name: claim, with a paused type
+UPDATE `outbox` SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -132,15 +174,16 @@ UPDATE `outbox` SET
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 WHERE id IN (
 	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= @from
 		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-	ORDER BY due_at, id LIMIT ?
+	ORDER BY due_at, id LIMIT @limit
 )
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -148,90 +191,12 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
 
--- name: claimAtMostOnce
-UPDATE `outbox` SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (
-	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
-	ORDER BY due_at, id LIMIT ?
-)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimAtMostOnce, types
-UPDATE `outbox` SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (
-	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-	ORDER BY due_at, id LIMIT ?
-)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimPast
-UPDATE `outbox` SET
+-- name: claim, until a time
+UPDATE `outbox` SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -250,131 +215,14 @@ UPDATE `outbox` SET
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 WHERE id IN (
 	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
+	WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND due_at < @until
+		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= @from
 		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
-	ORDER BY due_at, id LIMIT ?
-)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimPast, types
-UPDATE `outbox` SET
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (
-	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-	ORDER BY due_at, id LIMIT ?
-)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimPastOnce
-UPDATE `outbox` SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (
-	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
-	ORDER BY due_at, id LIMIT ?
-)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimPastOnce, types
-UPDATE `outbox` SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (
-	SELECT id FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND due_at < ?
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at >= ?
-		AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-	ORDER BY due_at, id LIMIT ?
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
+	ORDER BY due_at, id LIMIT @limit
 )
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
@@ -383,11 +231,11 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
 
 -- name: claimIDs
-UPDATE `outbox` SET
+UPDATE `outbox` SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -404,20 +252,20 @@ UPDATE `outbox` SET
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (SELECT value FROM json_each(?)) AND status IN ('pending', 'processing')
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+WHERE id IN (SELECT value FROM json_each(@ids))
+	AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
 
--- name: claimIDsOnce
-UPDATE `outbox` SET
+-- name: claimIDs, at most once
+UPDATE `outbox` SET 
 	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
@@ -434,8 +282,8 @@ UPDATE `outbox` SET
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (SELECT value FROM json_each(?)) AND status IN ('pending', 'processing')
-		AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+WHERE id IN (SELECT value FROM json_each(@ids))
+	AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
@@ -444,31 +292,34 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 
 -- name: claimOrdered
 WITH RECURSIVE keys(key, n) AS (
-	SELECT CAST(? AS text), 0
+	SELECT CAST(@after AS text), 0
 	UNION ALL
-	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = ? AND r.ordering_key > keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = @topic AND r.ordering_key > keys.key
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 		ORDER BY r.ordering_key LIMIT 1), n + 1
 	FROM keys WHERE key IS NOT NULL AND n < 1000
 ), near AS MATERIALIZED (
 	SELECT r.id, r.ordering_key AS key, coalesce(leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), 0) AS leased,
-		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+			AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AS due
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AS due
 	FROM keys CROSS JOIN `outbox` AS r
 	WHERE keys.n > 0 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o WHERE o.topic = ? AND o.ordering_key = keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-		ORDER BY o.id LIMIT {window})
+		SELECT o.id FROM `outbox` AS o WHERE o.topic = @topic AND o.ordering_key = keys.key
+			AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+		ORDER BY o.id LIMIT @window)
 ), runs AS MATERIALIZED (
 	SELECT id, key, min(due) OVER (PARTITION BY key ORDER BY id) AS due, max(leased) OVER (PARTITION BY key) AS busy,
 		row_number() OVER (PARTITION BY key ORDER BY id) AS pos
 	FROM near
 )
-UPDATE `outbox` SET
+UPDATE `outbox` SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -485,43 +336,100 @@ UPDATE `outbox` SET
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'),
-	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN ? THEN true END
-WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= {run} ORDER BY key, id LIMIT ?)
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN @blocks THEN true END
+WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
 
--- name: claimOrdered, types
+-- name: claimOrdered, at most once
 WITH RECURSIVE keys(key, n) AS (
-	SELECT CAST(? AS text), 0
+	SELECT CAST(@after AS text), 0
 	UNION ALL
-	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = ? AND r.ordering_key > keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = @topic AND r.ordering_key > keys.key
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 		ORDER BY r.ordering_key LIMIT 1), n + 1
 	FROM keys WHERE key IS NOT NULL AND n < 1000
 ), near AS MATERIALIZED (
 	SELECT r.id, r.ordering_key AS key, coalesce(leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), 0) AS leased,
-		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+			AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AS due
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AS due
 	FROM keys CROSS JOIN `outbox` AS r
 	WHERE keys.n > 0 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o WHERE o.topic = ? AND o.ordering_key = keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-		ORDER BY o.id LIMIT {window})
+		SELECT o.id FROM `outbox` AS o WHERE o.topic = @topic AND o.ordering_key = keys.key
+			AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+		ORDER BY o.id LIMIT @window)
 ), runs AS MATERIALIZED (
 	SELECT id, key, min(due) OVER (PARTITION BY key ORDER BY id) AS due, max(leased) OVER (PARTITION BY key) AS busy,
 		row_number() OVER (PARTITION BY key ORDER BY id) AS pos
 	FROM near
 )
-UPDATE `outbox` SET
+UPDATE `outbox` SET 
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
+		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
+		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
+		ELSE '[]' END, '$[#]', json_object(
+		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
+		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
+	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'),
+	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN NULL WHEN @blocks THEN true END
+WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
+	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
+	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
+		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+
+-- name: claimOrdered, with a paused type
+WITH RECURSIVE keys(key, n) AS (
+	SELECT CAST(@after AS text), 0
+	UNION ALL
+	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = @topic AND r.ordering_key > keys.key
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+		ORDER BY r.ordering_key LIMIT 1), n + 1
+	FROM keys WHERE key IS NOT NULL AND n < 1000
+), near AS MATERIALIZED (
+	SELECT r.id, r.ordering_key AS key, coalesce(leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), 0) AS leased,
+		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+			AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
+			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
+		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AS due
+	FROM keys CROSS JOIN `outbox` AS r
+	WHERE keys.n > 0 AND r.id IN (
+		SELECT o.id FROM `outbox` AS o WHERE o.topic = @topic AND o.ordering_key = keys.key
+			AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+		ORDER BY o.id LIMIT @window)
+), runs AS MATERIALIZED (
+	SELECT id, key, min(due) OVER (PARTITION BY key ORDER BY id) AS due, max(leased) OVER (PARTITION BY key) AS busy,
+		row_number() OVER (PARTITION BY key ORDER BY id) AS pos
+	FROM near
+)
+UPDATE `outbox` SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
@@ -538,41 +446,151 @@ UPDATE `outbox` SET
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'),
-	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN ? THEN true END
-WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= {run} ORDER BY key, id LIMIT ?)
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN @blocks THEN true END
+WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
 
--- name: claimOrderedOnce
+-- name: claimOrdered, for some keys
 WITH RECURSIVE keys(key, n) AS (
-	SELECT CAST(? AS text), 0
+	SELECT CAST(@after AS text), 0
 	UNION ALL
-	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = ? AND r.ordering_key > keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = @topic AND r.ordering_key = (SELECT min(value) FROM json_each(@keys_json) WHERE value > keys.key)
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 		ORDER BY r.ordering_key LIMIT 1), n + 1
 	FROM keys WHERE key IS NOT NULL AND n < 1000
 ), near AS MATERIALIZED (
 	SELECT r.id, r.ordering_key AS key, coalesce(leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), 0) AS leased,
-		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+			AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AS due
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AS due
 	FROM keys CROSS JOIN `outbox` AS r
 	WHERE keys.n > 0 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o WHERE o.topic = ? AND o.ordering_key = keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-		ORDER BY o.id LIMIT {window})
+		SELECT o.id FROM `outbox` AS o WHERE o.topic = @topic AND o.ordering_key = keys.key
+			AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+		ORDER BY o.id LIMIT @window)
 ), runs AS MATERIALIZED (
 	SELECT id, key, min(due) OVER (PARTITION BY key ORDER BY id) AS due, max(leased) OVER (PARTITION BY key) AS busy,
 		row_number() OVER (PARTITION BY key ORDER BY id) AS pos
 	FROM near
 )
-UPDATE `outbox` SET
+UPDATE `outbox` SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
+		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
+		ELSE '[]' END, '$[#]', json_object(
+		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
+		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
+	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'),
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN @blocks THEN true END
+WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
+	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
+	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
+		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+
+-- name: claimFair
+WITH RECURSIVE tenants(tenant, n) AS (
+	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
+		WHERE r.topic = @topic AND r.`tenant_id` >= CAST(@after AS text)
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		ORDER BY r.`tenant_id` LIMIT 1), 0
+	UNION ALL
+	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
+		WHERE r.topic = @topic AND r.`tenant_id` > tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		ORDER BY r.`tenant_id` LIMIT 1), n + 1
+	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
+), near AS MATERIALIZED (
+	SELECT r.id, r.`tenant_id` AS tenant, r.due_at FROM tenants CROSS JOIN `outbox` AS r
+	WHERE n < 1000 AND r.id IN (
+		SELECT o.id FROM `outbox` AS o
+		WHERE o.topic = @topic AND o.`tenant_id` = tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+			AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
+		ORDER BY o.due_at, o.id LIMIT @run)
+)
+UPDATE `outbox` SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
+		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
+		ELSE '[]' END, '$[#]', json_object(
+		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
+		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
+	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT @limit)
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
+	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
+	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
+		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+
+-- name: claimFair, at most once
+WITH RECURSIVE tenants(tenant, n) AS (
+	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
+		WHERE r.topic = @topic AND r.`tenant_id` >= CAST(@after AS text)
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		ORDER BY r.`tenant_id` LIMIT 1), 0
+	UNION ALL
+	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
+		WHERE r.topic = @topic AND r.`tenant_id` > tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		ORDER BY r.`tenant_id` LIMIT 1), n + 1
+	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
+), near AS MATERIALIZED (
+	SELECT r.id, r.`tenant_id` AS tenant, r.due_at FROM tenants CROSS JOIN `outbox` AS r
+	WHERE n < 1000 AND r.id IN (
+		SELECT o.id FROM `outbox` AS o
+		WHERE o.topic = @topic AND o.`tenant_id` = tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+			AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
+		ORDER BY o.due_at, o.id LIMIT @run)
+)
+UPDATE `outbox` SET 
 	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
@@ -588,62 +606,63 @@ UPDATE `outbox` SET
 	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
 	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'),
-	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN NULL WHEN ? THEN true END
-WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= {run} ORDER BY key, id LIMIT ?)
+	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
 
--- name: claimOrderedOnce, types
-WITH RECURSIVE keys(key, n) AS (
-	SELECT CAST(? AS text), 0
+-- name: claimFair, with a paused type
+WITH RECURSIVE tenants(tenant, n) AS (
+	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
+		WHERE r.topic = @topic AND r.`tenant_id` >= CAST(@after AS text)
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		ORDER BY r.`tenant_id` LIMIT 1), 0
 	UNION ALL
-	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = ? AND r.ordering_key > keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-		ORDER BY r.ordering_key LIMIT 1), n + 1
-	FROM keys WHERE key IS NOT NULL AND n < 1000
+	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
+		WHERE r.topic = @topic AND r.`tenant_id` > tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		ORDER BY r.`tenant_id` LIMIT 1), n + 1
+	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
 ), near AS MATERIALIZED (
-	SELECT r.id, r.ordering_key AS key, coalesce(leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), 0) AS leased,
-		dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
+	SELECT r.id, r.`tenant_id` AS tenant, r.due_at FROM tenants CROSS JOIN `outbox` AS r
+	WHERE n < 1000 AND r.id IN (
+		SELECT o.id FROM `outbox` AS o
+		WHERE o.topic = @topic AND o.`tenant_id` = tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+			AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+			AND NOT EXISTS (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AS due
-	FROM keys CROSS JOIN `outbox` AS r
-	WHERE keys.n > 0 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o WHERE o.topic = ? AND o.ordering_key = keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
-		ORDER BY o.id LIMIT {window})
-), runs AS MATERIALIZED (
-	SELECT id, key, min(due) OVER (PARTITION BY key ORDER BY id) AS due, max(leased) OVER (PARTITION BY key) AS busy,
-		row_number() OVER (PARTITION BY key ORDER BY id) AS pos
-	FROM near
+		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+		ORDER BY o.due_at, o.id LIMIT @run)
 )
-UPDATE `outbox` SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
+UPDATE `outbox` SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
 		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
 		ELSE '[]' END, '$[#]', json_object(
 		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
 		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'),
-	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN NULL WHEN ? THEN true END
-WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= {run} ORDER BY key, id LIMIT ?)
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
+	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
@@ -652,18 +671,21 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 
 -- name: lastKey
 WITH RECURSIVE keys(key, n) AS (
-	SELECT CAST(? AS text), 0
+	SELECT CAST(@after AS text), 0
 	UNION ALL
-	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = ? AND r.ordering_key > keys.key AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+	SELECT (SELECT r.ordering_key FROM `outbox` AS r WHERE r.topic = @topic AND r.ordering_key > keys.key
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 		ORDER BY r.ordering_key LIMIT 1), n + 1
 	FROM keys WHERE key IS NOT NULL AND n < 1000
 ), near AS (
 	SELECT r.ordering_key AS key, r.id, CASE WHEN r.`tenant_id` NOT IN (
 			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN CASE WHEN r.dead_at IS NULL AND r.due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (r.leased_until IS NULL OR r.leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+			WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
+		THEN CASE WHEN r.dead_at IS NULL AND r.due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (r.leased_until IS NULL OR r.leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 		THEN 1 ELSE 0 END END AS due
 	FROM `outbox` AS r
-	WHERE r.topic = ? AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000) AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
+	WHERE r.topic = @topic AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000)
+		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 	ORDER BY r.ordering_key, r.id LIMIT 20000
 ), judged AS (
 	SELECT key, id, due, row_number() OVER w AS n, lag(key, 1, (SELECT key FROM keys WHERE n = 1000)) OVER w AS prior
@@ -672,228 +694,25 @@ WITH RECURSIVE keys(key, n) AS (
 SELECT coalesce((SELECT CASE WHEN due = 1 AND prior <> key THEN prior ELSE key END FROM judged
 	WHERE due = 1 AND prior <> key OR n = 20000 ORDER BY key, id LIMIT 1), '');
 
--- name: recentKeys
-WITH recent AS (
-	SELECT ordering_key FROM `outbox` WHERE topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL
-		AND due_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-	ORDER BY due_at DESC LIMIT 100
-)
-SELECT ordering_key FROM recent;
-
--- name: claimFair
-WITH RECURSIVE tenants(tenant, n) AS (
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` >= CAST(? AS text) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), 0
-	UNION ALL
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` > tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), n + 1
-	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
-), near AS MATERIALIZED (
-	SELECT r.id, r.`tenant_id` AS tenant, r.due_at FROM tenants CROSS JOIN `outbox` AS r
-	WHERE n < 1000 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o
-		WHERE o.topic = ? AND o.`tenant_id` = tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-			AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
-		ORDER BY o.due_at, o.id LIMIT {run})
-)
-UPDATE `outbox` SET
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT ?)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimFair, types
-WITH RECURSIVE tenants(tenant, n) AS (
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` >= CAST(? AS text) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), 0
-	UNION ALL
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` > tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), n + 1
-	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
-), near AS MATERIALIZED (
-	SELECT r.id, r.`tenant_id` AS tenant, r.due_at FROM tenants CROSS JOIN `outbox` AS r
-	WHERE n < 1000 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o
-		WHERE o.topic = ? AND o.`tenant_id` = tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-			AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-		ORDER BY o.due_at, o.id LIMIT {run})
-)
-UPDATE `outbox` SET
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT ?)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimFairOnce
-WITH RECURSIVE tenants(tenant, n) AS (
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` >= CAST(? AS text) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), 0
-	UNION ALL
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` > tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), n + 1
-	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
-), near AS MATERIALIZED (
-	SELECT r.id, r.`tenant_id` AS tenant, r.due_at FROM tenants CROSS JOIN `outbox` AS r
-	WHERE n < 1000 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o
-		WHERE o.topic = ? AND o.`tenant_id` = tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-			AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')))
-		ORDER BY o.due_at, o.id LIMIT {run})
-)
-UPDATE `outbox` SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT ?)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
--- name: claimFairOnce, types
-WITH RECURSIVE tenants(tenant, n) AS (
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` >= CAST(? AS text) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), 0
-	UNION ALL
-	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` > tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-		ORDER BY r.`tenant_id` LIMIT 1), n + 1
-	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
-), near AS MATERIALIZED (
-	SELECT r.id, r.`tenant_id` AS tenant, r.due_at FROM tenants CROSS JOIN `outbox` AS r
-	WHERE n < 1000 AND r.id IN (
-		SELECT o.id FROM `outbox` AS o
-		WHERE o.topic = ? AND o.`tenant_id` = tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-			AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = ? AND l.tenant_id = '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND `tenant_id` NOT IN (
-			SELECT CAST(nullif(l.tenant_id, '') AS text) FROM `outbox_lanes` AS l
-			WHERE l.topic = ? AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) AND NOT EXISTS (SELECT 1 FROM (
-			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
-		WHERE lane_topic = topic || 'type' AND lane_type = type AND lane_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-		ORDER BY o.due_at, o.id LIMIT {run})
-)
-UPDATE `outbox` SET
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN ? END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_category
-		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN last_error_text END,
-	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
-		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
-		ELSE '[]' END, '$[#]', json_object(
-		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
-	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
-	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
-WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT ?)
-RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
-	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
-
 -- name: lastTenant
 WITH RECURSIVE tenants(tenant, n) AS (
 	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` >= CAST(? AS text) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		WHERE r.topic = @topic AND r.`tenant_id` >= CAST(@after AS text)
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 		ORDER BY r.`tenant_id` LIMIT 1), 0
 	UNION ALL
 	SELECT (SELECT r.`tenant_id` FROM `outbox` AS r
-		WHERE r.topic = ? AND r.`tenant_id` > tenants.tenant AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		WHERE r.topic = @topic AND r.`tenant_id` > tenants.tenant
+			AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 		ORDER BY r.`tenant_id` LIMIT 1), n + 1
 	FROM tenants WHERE tenant IS NOT NULL AND n < 1000
 ), near AS MATERIALIZED (
-	SELECT r.`tenant_id` AS tenant, CASE WHEN r.dead_at IS NULL AND r.due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (r.leased_until IS NULL OR r.leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-		THEN 1 ELSE 0 END AS due FROM `outbox` AS r
-	WHERE r.topic = ? AND r.`tenant_id` >= (SELECT tenant FROM tenants WHERE n = 1000) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+	SELECT r.`tenant_id` AS tenant,
+		CASE WHEN r.dead_at IS NULL AND r.due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (r.leased_until IS NULL OR r.leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+		THEN 1 ELSE 0 END AS due
+	FROM `outbox` AS r
+	WHERE r.topic = @topic AND r.`tenant_id` >= (SELECT tenant FROM tenants WHERE n = 1000)
+		AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	ORDER BY r.`tenant_id`, r.due_at, r.id LIMIT 20000
 )
 SELECT coalesce(CAST(coalesce((SELECT tenant FROM near WHERE due = 1 ORDER BY tenant LIMIT 1),
@@ -902,11 +721,22 @@ SELECT coalesce(CAST(coalesce((SELECT tenant FROM near WHERE due = 1 ORDER BY te
 
 -- name: nextTenant
 WITH claimed AS (
-	SELECT max(`tenant_id`) AS tenant FROM `outbox` WHERE id IN (SELECT CAST(value AS bigint) FROM json_each(?))
+	SELECT max(`tenant_id`) AS tenant FROM `outbox` WHERE id IN (SELECT CAST(value AS bigint) FROM json_each(@ids))
 )
 SELECT coalesce((SELECT CAST(r.`tenant_id` AS text) FROM `outbox` AS r
-	WHERE r.topic = ? AND r.`tenant_id` > (SELECT tenant FROM claimed) AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+	WHERE r.topic = @topic AND r.`tenant_id` > (SELECT tenant FROM claimed)
+		AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	ORDER BY r.`tenant_id` LIMIT 1), '');
+
+-- name: recentKeys
+WITH recent AS (
+	SELECT ordering_key FROM `outbox`
+	WHERE topic = @topic AND ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@within) / 1e6))
+		AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+	ORDER BY due_at DESC LIMIT 100
+)
+SELECT ordering_key FROM recent;
 
 -- name: fairTopicsWithWork
 WITH t AS MATERIALIZED (SELECT value AS text FROM json_each(?)), w AS MATERIALIZED (SELECT t.text, CASE WHEN (
@@ -948,7 +778,7 @@ WITH o AS MATERIALIZED (
 		value ->> 'blocks' AS blocks, value ->> 'delay' AS delay, value ->> 'until' AS until,
 		value ->> 'category' AS category, value ->> 'code' AS code, value ->> 'error_text' AS error_text,
 		value ->> 'external' AS external
-	FROM json_each(?)
+	FROM json_each(@outcomes)
 )
 UPDATE `outbox` AS r SET
 	status = o.status,
@@ -986,7 +816,7 @@ WITH o AS MATERIALIZED (
 		value ->> 'blocks' AS blocks, value ->> 'delay' AS delay, value ->> 'until' AS until,
 		value ->> 'category' AS category, value ->> 'code' AS code, value ->> 'error_text' AS error_text,
 		value ->> 'external' AS external
-	FROM json_each(?)
+	FROM json_each(@outcomes)
 )
 UPDATE `outbox` AS r SET
 	status = o.status,
@@ -1019,7 +849,7 @@ RETURNING id;
 
 -- name: deleteSent
 WITH o AS MATERIALIZED (
-	SELECT value ->> 'record_id' AS record_id, value ->> 'token' AS token FROM json_each(?)
+	SELECT value ->> 'record_id' AS record_id, value ->> 'token' AS token FROM json_each(@outcomes)
 )
 DELETE FROM `outbox`
 WHERE id IN (SELECT record_id FROM o) AND (id, lease_token) IN (SELECT record_id, token FROM o)
@@ -1027,7 +857,7 @@ RETURNING id;
 
 -- name: deleteSentUnlocked
 WITH o AS MATERIALIZED (
-	SELECT value ->> 'record_id' AS record_id, value ->> 'token' AS token FROM json_each(?)
+	SELECT value ->> 'record_id' AS record_id, value ->> 'token' AS token FROM json_each(@outcomes)
 )
 DELETE FROM `outbox`
 WHERE id IN (SELECT record_id FROM o) AND (id, lease_token) IN (SELECT record_id, token FROM o)

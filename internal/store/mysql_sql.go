@@ -1,8 +1,6 @@
 package store
 
-import "strings"
-
-// The statements of MySQL and MariaDB. Parameters are numbered where one is used twice.
+// The statements of MySQL and MariaDB. queries.go explains their notation.
 //
 // A write that returns the ids of its records has two parts, separated by a semicolon: a SELECT
 // that locks the records, and the change of {ids}.
@@ -14,9 +12,8 @@ import "strings"
 // assignments therefore matters.
 
 func (mysql) queries() queries {
-	skipping := strings.NewReplacer("{lock}", "FOR UPDATE SKIP LOCKED")
-	waiting := strings.NewReplacer("{lock}", "FOR UPDATE")
-	q := common(queries{
+	record := outcomeConditions.Replace(mysqlRecord)
+	q := with(queries{
 		insertSQL:        `INSERT` + mysqlInsert,
 		insertKeyedSQL:   `INSERT IGNORE` + mysqlInsert,
 		insertedSQL:      `SELECT id, message_id FROM {table} WHERE id BETWEEN ? AND ?`,
@@ -24,19 +21,18 @@ func (mysql) queries() queries {
 		existingFirstSQL: mysqlExisting,
 		existingOneSQL: `SELECT ?, id, message_id, ` + keyHolderStatus + ` FROM {table}
 	WHERE {tenant} = ? AND idempotency_key = ?`,
-		releaseKeySQL:         `/*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */` + shared[releaseKeySQL],
+		releaseKeySQL: `/*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */` +
+			releaseKey(`{tenant} = ?`),
 		existingSQL:           `/*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */` + mysqlExisting + mysqlBeyondSnapshot,
 		topicsWithWorkSQL:     mysqlTopicsWithWork,
-		claimSQL:              atLeastOnce.Replace(mysqlClaim),
-		claimAtMostOnceSQL:    atMostOnce.Replace(mysqlClaim),
 		fairTopicsWithWorkSQL: mysqlFairTopicsWithWork,
 		sizeSQL:               countFirst,
-		recordSQL:             waiting.Replace(mysqlLeased + lastError.Replace(mysqlRecord)),
-		recordUnlockedSQL:     skipping.Replace(mysqlLeased + lastError.Replace(mysqlRecord)),
-		deleteSentSQL:         waiting.Replace(mysqlLeased + mysqlDelete),
-		deleteSentUnlockedSQL: skipping.Replace(mysqlLeased + mysqlDelete),
+		recordSQL:             mysqlLeased + `FOR UPDATE;` + record,
+		recordUnlockedSQL:     mysqlLeased + `FOR UPDATE SKIP LOCKED;` + record,
+		deleteSentSQL:         mysqlLeased + `FOR UPDATE;` + mysqlDelete,
+		deleteSentUnlockedSQL: mysqlLeased + `FOR UPDATE SKIP LOCKED;` + mysqlDelete,
 		recordSentSQL:         mysqlRecordSent,
-		deleteFencedSQL:       `DELETE FROM {table} WHERE id IN {ids} AND (`,
+		deleteFencedSQL:       `DELETE FROM {table} WHERE id IN {ids} AND (@fence)`,
 		statesSQL:             mysqlRecordStates,
 		clockSQL: `
 WITH c AS (SELECT CAST({now} + INTERVAL ? MICROSECOND AS CHAR) AS at) SELECT at FROM c`,
@@ -58,19 +54,14 @@ WITH c AS (SELECT CAST({now} + INTERVAL ? MICROSECOND AS CHAR) AS at) SELECT at 
 	SELECT t.tenant FROM (SELECT DISTINCT {tenant} AS tenant FROM {table}) AS t)`,
 		idsTerm:     `id IN ?`,
 		failingTerm: `external_id IS NULL AND ` + failing, failingFrom: mysqlFailing,
-		orderedTerm:     `open_key IS NOT NULL AND dead_at IS NULL`,
-		openKeyTerm:     `topic = ? AND open_key = ?`,
-		lanesSQL:        `WITH l AS (SELECT ` + mysqlLaneColumns + `) SELECT * FROM l ORDER BY topic, tenant_id`,
-		insertLaneSQL:   mysqlInsertLane,
-		pauseSQL:        mysqlPauseLane,
-		takeTokensSQL:   mysqlTakeTokens,
-		deferTenantsSQL: mysqlDeferHeld,
-	})
-	addWalks(&q)
-	addClaimIDs(&q, mysqlClaimIDs)
-	for i, statement := range q {
-		q[i] = strings.ReplaceAll(statement, "{now+?}", "({now} + INTERVAL ? MICROSECOND)")
-	}
+		orderedTerm:   `open_key IS NOT NULL AND dead_at IS NULL`,
+		openKeyTerm:   `topic = ? AND open_key = ?`,
+		lanesSQL:      `WITH l AS (SELECT ` + mysqlLaneColumns + `) SELECT * FROM l ORDER BY topic, tenant_id`,
+		insertLaneSQL: mysqlInsertLane,
+		pauseSQL:      mysqlPauseLane,
+		takeTokensSQL: mysqlTakeTokens,
+	}, common, mysqlClaims)
+	addDeferrals(&q, mysqlDeferHeld, `CAST(f.{tenant} AS CHAR)`)
 	return q
 }
 
@@ -80,13 +71,6 @@ const (
 	CAST(held_until AS CHAR) AS held_until, failures, opened, fence,
 	CAST(updated_at AS CHAR) AS updated_at, CAST({now} AS CHAR) AS at
 FROM {lanes} WHERE paused_until > {now} OR reason <> '' OR failures > 0`
-
-	// Conditions of a claim. The parameter ?1 is the topic.
-	mysqlUnlessHeld = `NOT EXISTS (
-			SELECT 1 FROM {lanes} AS l WHERE l.topic = ?1 AND l.tenant_id = '' AND ` + laneIsHeld + `)
-		AND CAST({tenant} AS CHAR) NOT IN ` + mysqlHeldTenants + `{unless type held}`
-	mysqlHeldTenants = `(
-			SELECT l.tenant_id FROM {lanes} AS l WHERE l.topic = ?1 AND l.tenant_id <> '' AND ` + laneIsHeld + `)`
 
 	// Two statements instead of ON DUPLICATE KEY UPDATE, which counts an unchanged row as affected
 	// if the DSN has clientFoundRows=true.
@@ -193,138 +177,6 @@ const mysqlOpenKey = `(
 	SELECT r.open_key FROM {table} AS r FORCE INDEX ({order index})
 	WHERE r.topic = t.topic
 	ORDER BY /*!80020 r.topic DESC, */ r.open_key DESC, r.id DESC LIMIT 1)`
-
-// Expressions for the history of a record, a JSON list of at most eight entries.
-const (
-	// mysqlJSONNow is the time of an entry.
-	mysqlJSONNow = `concat(replace(CAST({now} AS CHAR), ' ', 'T'), 'Z')`
-
-	// mysqlRecentHistory is the history with room for one more entry. It is empty if there is no
-	// history, or if something else has written a value that is not a list.
-	mysqlRecentHistory = `CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END`
-
-	// mysqlLeftHistory is the history after a claim. If the lease of another worker had expired, it
-	// has an entry for that worker.
-	mysqlLeftHistory = `CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(` + mysqlRecentHistory + `,
-		'$', JSON_OBJECT('at', ` + mysqlJSONNow + `, 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END`
-)
-
-// mysqlClaim locks records, leases those that can be delivered, and closes the others. The claim
-// index has finished records, and records with ordering keys, behind the others, so that a claim
-// never reads them.
-const mysqlClaim = `
-SELECT ` + mysqlClaimed + `
-FROM {table} FORCE INDEX ({due index})
-WHERE topic = ?1 AND ` + unordered + ` AND due_at <= {now}
-	AND (leased_until IS NULL OR leased_until <= {now}) AND due_at >= ?2 AND ` + mysqlUnlessHeld + `
-ORDER BY due_at, id LIMIT ?3 FOR UPDATE SKIP LOCKED` + mysqlLease
-
-// mysqlClaimed returns the columns of records as they will be after the claim.
-const mysqlClaimed = `id, CASE WHEN {live} THEN NULL WHEN {late} THEN 'expired' ELSE 'failed' END, CAST({tenant} AS CHAR), type,
-	recipient, payload, headers, message_id, ` + keyForProvider + `, attempts + {live}, max_attempts, CAST(due_at AS CHAR),
-	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, {now}, expires_at),
-	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key`
-
-// mysqlLease is the end of every claim: a statement that leases records, and one that closes them.
-const mysqlLease = `
-;
-UPDATE {table} FORCE INDEX (PRIMARY) SET
-	history = ` + mysqlLeftHistory + `,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	status = 'processing',
-	lease_token = ?,
-	lease_owner = ?,
-	leased_until = {now} + INTERVAL ? MICROSECOND,
-	attempts = attempts + 1,
-	due_before_hold = NULL,
-	updated_at = {now}
-WHERE id IN {ids} AND ` + mysqlFree + `
-;
-UPDATE {table} FORCE INDEX (PRIMARY) SET
-	history = ` + mysqlLeftHistory + `,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	blocks_key = CASE WHEN {late} THEN NULL WHEN ? THEN true END,
-	last_error_text = CASE WHEN {late} THEN last_error_text END,
-	last_error_category = CASE WHEN {late} THEN last_error_category
-		WHEN status = 'processing' THEN {unanswered} ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN {late} THEN last_error_code
-		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	status = CASE WHEN {late} THEN 'expired' ELSE 'failed' END,
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	dead_at = {now},
-	due_before_hold = NULL,
-	failing_since = NULL,
-	updated_at = {now}
-WHERE id IN {ids} AND ` + mysqlFree
-
-// mysqlFree is true for a record that can be claimed.
-const mysqlFree = `sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NULL OR leased_until <= {now})`
-
-// mysqlLeased finds the records of outcomes whose leases are still valid.
-const mysqlLeased = `
-SELECT r.id
-FROM (SELECT * FROM JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
-	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
-STRAIGHT_JOIN {table} AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
-{lock}
-;`
-
-const mysqlRecord = `
-UPDATE JSON_TABLE(?1, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
-	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token',
-	status varchar(255) CHARACTER SET utf8mb4 PATH '$.status', refund int PATH '$.refund',
-	uncounted int PATH '$.uncounted', unsure int PATH '$.unsure', blocks int PATH '$.blocks',
-	delay bigint PATH '$.delay', until bigint PATH '$.until',
-	category varchar(255) CHARACTER SET utf8mb4 PATH '$.category',
-	code varchar(255) CHARACTER SET utf8mb4 PATH '$.code',
-	error_text varchar(2000) CHARACTER SET utf8mb4 PATH '$.error_text',
-	ext varchar(255) CHARACTER SET utf8mb4 PATH '$.external')) AS o
-STRAIGHT_JOIN {table} AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token SET
-	r.failing_since = {failing since},
-	r.history = CASE WHEN {no entry} THEN r.history ELSE JSON_ARRAY_APPEND(` + mysqlRecentHistory + `, '$', JSON_OBJECT(
-		'at', ` + mysqlJSONNow + `, 'attempt', r.attempts, 'status', o.status,
-		'category', o.category, 'code', o.code, 'owner', r.lease_owner)) COLLATE utf8mb4_bin END,
-	r.status = o.status,
-	r.attempts = r.attempts - o.refund,
-	r.due_before_hold = CASE WHEN {postponed} THEN r.due_at ELSE r.due_before_hold END,
-	r.due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE greatest({now} + INTERVAL o.delay MICROSECOND,
-		TIMESTAMP '1970-01-01 00:00:00' + INTERVAL coalesce(o.until, 0) MICROSECOND) END,
-	r.lease_token = NULL,
-	r.lease_owner = NULL,
-	r.leased_until = NULL,
-	r.last_error_category = CASE WHEN {keeps} THEN r.last_error_category ELSE o.category END,
-	r.last_error_code = CASE WHEN {keeps} THEN r.last_error_code ELSE o.code END,
-	r.last_error_text = CASE WHEN {keeps} THEN r.last_error_text ELSE o.error_text END,
-	r.external_id = coalesce(o.ext, r.external_id),
-	r.unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
-	r.sent_at = CASE WHEN o.status = 'sent' THEN {now} END,
-	r.dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN {now} END,
-	r.blocks_key = CASE WHEN o.blocks = 1 THEN true END,
-	r.updated_at = {now}
-WHERE r.id IN {ids}`
-
-// mysqlRecordSent is mysqlRecord for messages that were just sent and have no history. The
-// conditions of the fence are appended to it.
-const mysqlRecordSent = `
-UPDATE {table} FORCE INDEX (PRIMARY) SET
-	status = 'sent',
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	last_error_category = NULL,
-	last_error_code = NULL,
-	last_error_text = NULL,
-	sent_at = {now},
-	updated_at = {now}
-WHERE id IN {ids} AND history IS NULL AND (`
-
-const mysqlDelete = `
-DELETE FROM {table} WHERE id IN {ids}`
 
 const mysqlRecordStates = `
 WITH o AS (SELECT record_id FROM JSON_TABLE(?, '$[*]' COLUMNS (record_id bigint PATH '$.record_id')) AS o)

@@ -38,12 +38,6 @@ func mocked(db *gorm.DB) bool {
 	return err == nil && strings.HasPrefix(fmt.Sprintf("%T", pool.Driver()), "*sqlmock.")
 }
 
-// SettingError describes a setting with which the outbox cannot work, and how to change it.
-type SettingError string
-
-// Error returns the description.
-func (e SettingError) Error() string { return string(e) }
-
 // checkMySQL returns a SettingError if the server or the session has an unsuitable setting. The
 // version of TiDB is a setting of its operator, so one of its own variables tells.
 func checkMySQL(settings map[string]string) error {
