@@ -77,7 +77,7 @@ func (in *installation) purgeSelection(db *gorm.DB, o *PurgeOptions) (store.Filt
 	found.Unless(o.OlderThan >= 0, "OlderThan is %v, must be above 0", o.OlderThan)
 	for _, status := range f.Statuses {
 		found.Unless(status.Terminal(),
-			"records that are %s have not ended and are never purged", status)
+			"%s records are not finished and cannot be purged", status)
 	}
 	if f.Statuses == nil {
 		f.All = false
@@ -151,7 +151,8 @@ func (in *installation) redriveSelection(db *gorm.DB, o RedriveOptions) (store.F
 	selection, err := in.failed(o.Filter)
 	if err == nil {
 		again := func(s Status) bool { return s == StatusPending || s.Dead() }
-		err = o.Filter.onlyStatuses("Redrive sends rejected, failed and pending records", again)
+		err = o.Filter.onlyStatuses("Redrive applies to rejected, failed and pending records",
+			again)
 	}
 	if err == nil {
 		err = check.Rate("redrive: Rate", o.Rate)
@@ -240,11 +241,11 @@ func (in *installation) sentSelection(db *gorm.DB, o RedriveOptions) (store.Filt
 	}
 	if o.Filter.All {
 		return store.Filter{}, check.Invalid(
-			"send again: All would repeat every message; select some")
+			"send again: All would resend every message; use a narrower filter")
 	}
 	if f := o.Filter; o.NewRecipient != "" && f.IDs == nil && f.MessageID+f.Recipient == "" {
 		return store.Filter{}, check.Invalid(
-			"send again: a new recipient needs messages that are selected by id or by recipient")
+			"send again: NewRecipient requires a filter by ID or by recipient")
 	}
 	selection, err := in.selection(o.Filter)
 	if err == nil {
@@ -286,10 +287,11 @@ func (p Plugin) Redact(db *gorm.DB, o CancelOptions) (int64, error) {
 		return 0, err
 	}
 	if o.Filter.All {
-		return 0, check.Invalid("redact: All would empty every message; select some")
+		return 0, check.Invalid("redact: All would erase every message; use a narrower filter")
 	}
 	ended := func(s Status) bool { return s != StatusProcessing }
-	if err := o.Filter.onlyStatuses("Redact leaves out what is being sent", ended); err != nil {
+	if err := o.Filter.onlyStatuses("Redact applies to records that are not in flight",
+		ended); err != nil {
 		return 0, err
 	}
 	selection, err := in.personal(o.Filter)

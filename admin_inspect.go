@@ -99,7 +99,7 @@ func (in *installation) list(db *gorm.DB, o ListOptions) ([]Record, error) {
 		return nil, err
 	case o.Filter.Limit > maxPage:
 		return nil, check.Invalid(
-			"filter: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
+			"filter: Limit is %d, must be at most %d", o.Filter.Limit, maxPage)
 	}
 	after, err := o.position(selection)
 	if err != nil {
@@ -117,10 +117,10 @@ func (o ListOptions) position(f store.Filter) (store.Position, error) {
 	}
 	switch {
 	case last.ID < 0:
-		return last, check.Invalid("After: its ID is %d, must be that of a record", last.ID)
+		return last, check.Invalid("After.ID is %d, must not be negative", last.ID)
 	case last.ID > 0 && (f.Unfinished() && last.Topic == "" || f.Unsent() && last.DeadAt.IsZero()):
 		return last, check.Invalid(
-			"After: record %d does not belong to a page of this filter; start with the first page",
+			"After: record %d does not match this filter; start from the first page",
 			last.ID,
 		)
 	}
@@ -202,9 +202,9 @@ func (in *installation) search(
 		return found, err
 	case o.Filter.Limit > maxPage:
 		return found, check.Invalid(
-			"search: Limit is %d, a page has at most %d", o.Filter.Limit, maxPage)
+			"search: Limit is %d, must be at most %d", o.Filter.Limit, maxPage)
 	case o.After.ID < 0:
-		return found, check.Invalid("After: its ID is %d, must be that of a record", o.After.ID)
+		return found, check.Invalid("After.ID is %d, must not be negative", o.After.ID)
 	}
 	selection.Named = text
 	selection.NamedMessage = messageID(text)

@@ -206,7 +206,7 @@ func (p Plugin) StatsByMinute(db *gorm.DB, last time.Duration) ([]MinuteStats, e
 		return nil, err
 	}
 	if last <= 0 || last > store.KeepMinutes {
-		return nil, check.Invalid("stats: the time is %v, must be above 0 and at most 24h", last)
+		return nil, check.Invalid("stats: the period is %v, must be above 0 and at most 24h", last)
 	}
 	found, err := in.store.Minutes(db, last)
 	var stats []MinuteStats

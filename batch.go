@@ -136,7 +136,7 @@ func (b *batched) call(ctx context.Context, ds []Delivery) ([]batch.Result, erro
 	if len(returned) != len(ds) {
 		return nil, &policy.Failure{
 			Category: policy.CategoryUnknown, Code: "wrong_number_of_results", OutcomeUnknown: true,
-			Err: fmt.Errorf("the function given to Batch returned %d results for %d messages; "+
+			Err: fmt.Errorf("the function passed to Batch returned %d results for %d messages; "+
 				"it must return one for each, in the same order", len(returned), len(ds)),
 		}
 	}

@@ -123,8 +123,8 @@ func (p Plugin) PurgeConsumed(db *gorm.DB, olderThan time.Duration) (int64, erro
 		return 0, err
 	}
 	if olderThan <= 0 {
-		return 0, check.Invalid("the age of markers to purge is %v, must be above 0", olderThan)
+		return 0, check.Invalid("the age of inbox rows to purge is %v, must be above 0", olderThan)
 	}
 	n, err := in.store.PurgeConsumed(db, olderThan)
-	return n, wrap("purge consumed markers", err)
+	return n, wrap("purge inbox rows", err)
 }

@@ -64,7 +64,7 @@ func QuietHours(
 			"the quiet hours are %q to %q, must be two different times of day "+
 				`from "00:00" to "23:59"`, from, to)
 	case zone == nil:
-		return nil, check.Invalid("the zone given to QuietHours is nil")
+		return nil, check.Invalid("the zone passed to QuietHours is nil")
 	}
 	return func(_ context.Context, d Delivery) Decision {
 		now := time.Now().UTC()

@@ -132,7 +132,8 @@ func (in *installation) insert(tx *gorm.DB, rows []store.Row, calls int) ([]Rece
 	inserted, err := in.store.Insert(tx, rows, calls)
 	switch {
 	case errors.Is(err, sql.ErrTxDone):
-		return nil, check.Because(ErrNoTransaction, "the transaction has already ended: %w", err)
+		return nil, check.Because(ErrNoTransaction,
+			"the transaction was already committed or rolled back: %w", err)
 	case err != nil:
 		return nil, fmt.Errorf("outbox: enqueue in %s: %w", in.plugin.Table, err)
 	}
@@ -184,7 +185,7 @@ func (in *installation) check(
 	}
 	if r.MaxAttempts < 1 || r.MaxAttempts > maxAttemptsLimit {
 		return r, check.Invalid(
-			"MaxAttempts is %d, must be 1 to %d, or 0 for the plugin's", m.MaxAttempts,
+			"MaxAttempts is %d, must be 1 to %d, or 0 for the default", m.MaxAttempts,
 			maxAttemptsLimit,
 		)
 	}
@@ -273,7 +274,7 @@ func (in *installation) checkTimes(m Message, r *store.Row) (err error) {
 		return check.Invalid("Delay is %v, must not be negative", m.Delay)
 	}
 	if m.Delay != 0 && !m.ScheduledFor.IsZero() {
-		return check.Invalid("both ScheduledFor and Delay are given; set one")
+		return check.Invalid("ScheduledFor and Delay are both set; keep one")
 	}
 	if r.DueAt, err = in.instant("ScheduledFor", m.ScheduledFor); err != nil {
 		return err

@@ -46,7 +46,7 @@ func checkTransaction(tx *gorm.DB) error {
 	case tx == nil || tx.Config == nil || tx.Statement == nil:
 		return check.Because(ErrNoTransaction, "the handle is nil")
 	case tx.Error != nil:
-		return check.Because(ErrNoTransaction, "the handle already carries an error: %w", tx.Error)
+		return check.Because(ErrNoTransaction, "the handle already has an error: %w", tx.Error)
 	case tx.DryRun:
 		return check.Because(ErrNoTransaction, "the handle is in DryRun mode and writes nothing")
 	case store.InTransaction(tx.Statement.ConnPool):
@@ -54,8 +54,8 @@ func checkTransaction(tx *gorm.DB) error {
 	case tx.SkipDefaultTransaction:
 		return check.Because(ErrNoTransaction,
 			"begin one with db.Transaction and pass its handle; "+
-				"with SkipDefaultTransaction, GORM begins none for model hooks, so "+
-				"save the model inside one")
+				"with SkipDefaultTransaction, model hooks run outside a transaction unless you "+
+				"begin one")
 	default:
 		return check.Because(ErrNoTransaction, "begin one with db.Transaction and pass its handle")
 	}
@@ -66,7 +66,7 @@ func checkTransaction(tx *gorm.DB) error {
 func ownTransactions(db *gorm.DB) error {
 	switch {
 	case db.Error != nil:
-		return check.Invalid("the handle already carries an error: %w", db.Error)
+		return check.Invalid("the handle already has an error: %w", db.Error)
 	case store.InTransaction(db.Statement.ConnPool):
 		return check.Invalid(
 			"the handle is a transaction; pass the database handle, because this " +

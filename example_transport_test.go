@@ -140,7 +140,7 @@ func ExampleLimit() {
 	fmt.Println(err)
 	// Output:
 	// true <nil>
-	// outbox: invalid: the rate given to Limit is -1, must be 0.001 to 1e+06 a second
+	// outbox: invalid: the rate passed to Limit is -1, must be 0.001 to 1e+06 per second
 }
 
 func ExampleRecordReport() {

@@ -119,7 +119,7 @@ func (f Filter) selects() bool {
 // check validates the fields other than texts and times, and their combinations.
 func (f Filter) check(found *check.Problems) {
 	selects := f.selects()
-	found.Unless(selects || f.All, "nothing is set; select records, or set All for all of them")
+	found.Unless(selects || f.All, "nothing is set; set a field, or set All to select every record")
 	found.Unless(!selects || !f.All,
 		"All is set together with other fields; remove All or the others")
 	found.Unless(f.IDs == nil || len(f.IDs) > 0, "IDs is an empty list")
@@ -134,7 +134,7 @@ func (f Filter) check(found *check.Problems) {
 	found.Unless(f.Statuses == nil || len(f.Statuses) > 0, "Statuses is an empty list")
 	for _, status := range f.Statuses {
 		found.Unless(slices.Contains(statuses, status),
-			"status %q is unknown; there are %v", status, statuses)
+			"status %q is unknown; must be one of %v", status, statuses)
 	}
 	for _, span := range [][2]time.Time{{f.EnqueuedFrom, f.EnqueuedTo}, {f.EndedFrom, f.EndedTo}} {
 		found.Unless(span[0].IsZero() || span[1].IsZero() || span[0].Before(span[1]),

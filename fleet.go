@@ -95,7 +95,7 @@ func (f *Fleet) update(ctx context.Context, log *slog.Logger) {
 	names, err := f.List(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
-			log.Warn("outbox: the databases cannot be listed", "error", loggable(err))
+			log.Warn("outbox: cannot list databases", "error", loggable(err))
 		}
 		return
 	}
@@ -136,7 +136,7 @@ func (f *Fleet) start(ctx context.Context, name string, log *slog.Logger) {
 	f.active.Go(func() {
 		defer end()
 		if err := f.serve(ctx, name, m, log); err != nil && ctx.Err() == nil {
-			log.Error("outbox: the database has no processor", "error", loggable(err))
+			log.Error("outbox: cannot start a processor for the database", "error", loggable(err))
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()

@@ -154,7 +154,7 @@ func Mux(handlers ...Handler) (Transport, error) {
 		case h.transport == nil:
 			found.Addf("%v is nil", h)
 		case h.fallback && m.fallback != nil, m.byRoute[h.route] != nil:
-			found.Addf("%v is given twice; keep one", h)
+			found.Addf("%v is registered twice; keep one", h)
 		case h.fallback:
 			m.fallback = h.transport
 		default:
@@ -162,7 +162,7 @@ func Mux(handlers ...Handler) (Transport, error) {
 		}
 	}
 	if len(handlers) == 0 {
-		found.Addf("no handlers are given")
+		found.Addf("no handlers")
 	}
 	if err := found.Err("Mux"); err != nil {
 		return nil, err

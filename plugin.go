@@ -167,8 +167,8 @@ func (p Plugin) validate() error {
 			"most 50 characters, optionally with a schema and a dot before it", p.Table)
 	column := p.Tenant.Name
 	found.Unless(columnPattern.MatchString(column) && !store.HasColumn(Record{}, column),
-		"Tenant.Name %q must be letters, digits and underscores, and none of "+
-			"the outbox's other columns", column)
+		"Tenant.Name %q must be letters, digits and underscores, and must differ from the "+
+			"outbox's other columns", column)
 	found.Unless(slices.Contains([]string{"text", "uuid", "bigint"}, p.Tenant.Type),
 		"Tenant.Type %q must be text, uuid or bigint", p.Tenant.Type)
 	check.Between(&found, "MaxAttempts", p.MaxAttempts, 1, maxAttemptsLimit)
@@ -300,7 +300,7 @@ func installations(db *gorm.DB) (all []*installation) {
 // advice tells a caller who asked for an outbox that is not installed what to do.
 func advice(all []*installation) string {
 	if len(all) == 0 {
-		return "call db.Use with its Plugin at start"
+		return "call db.Use with its Plugin at startup"
 	}
 	var tables []string
 	for _, in := range all {

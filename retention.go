@@ -128,7 +128,7 @@ func (p Plugin) cleaner(db *gorm.DB, r Retention, log *slog.Logger) (*cleaner, e
 	}
 	var found check.Problems
 	r.check(&found)
-	found.Unless(len(r.ages()) > 0, "Retention has no age")
+	found.Unless(len(r.ages()) > 0, "Retention sets no duration")
 	found.Add(ownTransactions(db))
 	if log == nil {
 		log = defaultLogger()
@@ -228,7 +228,7 @@ func (c *cleaner) turn(ctx context.Context, r Retention) (more bool, err error) 
 	defer cancel()
 	more, err = c.in.store.DeleteOld(c.db.WithContext(within), c.stored(r), &c.sweep)
 	if refused := c.sweep.TakeRefused(); refused.Count > 0 {
-		c.log.Warn("outbox: the database refuses to delete old records, so they stay",
+		c.log.Warn("outbox: cannot delete some old records; skipping them",
 			"table", c.in.plugin.Table, "records", refused.Count, "id", refused.ID,
 			"error", store.ErrorCode(refused.Err))
 	}
@@ -246,7 +246,7 @@ func (c *cleaner) stored(r Retention) store.Retention {
 func (c *cleaner) warn(ctx context.Context, err error) {
 	if ctx.Err() == nil && time.Since(c.warned) >= time.Minute {
 		c.warned = time.Now()
-		c.log.Warn("outbox: old records not deleted, will try again",
+		c.log.Warn("outbox: deleting old records failed; will retry",
 			"table", c.in.plugin.Table, "error", store.ErrorCode(err))
 	}
 }
@@ -305,7 +305,7 @@ func (c *cleaner) remind(ctx context.Context, r Retention) {
 		db, old, cutoff, store.DefaultChunk, store.Bulk{Limit: remindUpTo, DryRun: true},
 	)
 	if n > 0 {
-		c.log.Warn("outbox: records ended over 30 days ago and are kept; "+advice,
+		c.log.Warn("outbox: records finished over 30 days ago are still stored; "+advice,
 			"table", c.in.plugin.Table, "records", n, "or_more", n == remindUpTo)
 	}
 }

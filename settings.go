@@ -191,7 +191,7 @@ func (r *settingsSource) warn(err error) {
 	if now := time.Now(); why != r.refused || now.Sub(r.warned) >= settingsLogEvery {
 		r.refused = why
 		r.warned = now
-		r.log.Warn("outbox: settings not applied, the last ones stay in force", "error", why)
+		r.log.Warn("outbox: settings not applied; keeping the previous settings", "error", why)
 	}
 }
 
@@ -224,10 +224,10 @@ func (r *settingsSource) ask(ctx context.Context) (Settings, error) {
 func (r *settingsSource) call(ctx context.Context) <-chan settingsAnswer {
 	answer := make(chan settingsAnswer, 1)
 	go func() {
-		a := settingsAnswer{err: errors.New("the source of the settings ended its goroutine")}
+		a := settingsAnswer{err: errors.New("the Settings function exited its goroutine")}
 		defer func() {
 			if v := recover(); v != nil {
-				a.err = fmt.Errorf("the source of the settings panicked with a %T", v)
+				a.err = fmt.Errorf("the Settings function panicked with a %T", v)
 			}
 			answer <- a
 		}()
@@ -253,8 +253,8 @@ func (c ProcessorConfig) warnings(maxAttempts int) (warnings []string) {
 	}
 	if short := c.shortRetries(maxAttempts); len(short) > 0 {
 		warnings = append(warnings,
-			fmt.Sprintf("retries end soon (%s): messages of these topics fail if their provider "+
-				"is down for longer; raise MaxAttempts of the Plugin, now %d, or Backoff",
+			fmt.Sprintf("retries run out quickly (%s): messages on these topics fail if their "+
+				"provider is down for longer; raise Plugin.MaxAttempts, now %d, or Backoff",
 				strings.Join(short, ", "), maxAttempts))
 	}
 	return warnings
@@ -286,7 +286,7 @@ func (c ProcessorConfig) unlistedTopics(listed []string) string {
 	if len(unlisted) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("no new messages for %s: Enqueue accepts only the Topics of the Plugin "+
+	return fmt.Sprintf("no new messages for %s: Enqueue accepts only Plugin.Topics "+
 		"(%s); check the spelling", strings.Join(unlisted, ", "), strings.Join(listed, ", "))
 }
 
@@ -308,6 +308,6 @@ func (c ProcessorConfig) longestRound() time.Duration {
 
 func logWarnings(log *slog.Logger, warnings []string) {
 	for _, warning := range warnings {
-		log.Warn("outbox: settings do not suit each other", "warning", warning)
+		log.Warn("outbox: inconsistent settings", "warning", warning)
 	}
 }

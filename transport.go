@@ -71,10 +71,10 @@ func Handle[T any](handler func(ctx context.Context, v T, d Delivery) error) Tra
 func Limit(t Transport, perSecond float64) (Transport, error) {
 	switch {
 	case check.IsNil(t):
-		return nil, check.Invalid("the transport given to Limit is nil")
+		return nil, check.Invalid("the transport passed to Limit is nil")
 	case !(perSecond >= check.MinRate && perSecond <= check.MaxRate): // also NaN
 		return nil, check.Invalid(
-			"the rate given to Limit is %v, must be %v to %v a second",
+			"the rate passed to Limit is %v, must be %v to %v per second",
 			perSecond, check.MinRate, check.MaxRate,
 		)
 	}

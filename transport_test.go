@@ -56,7 +56,7 @@ func TestQuietHoursAreValidated(t *testing.T) {
 		require.ErrorIs(t, err, ErrInvalid, "%v", hours)
 	}
 	_, err := QuietHours(nil, "22:00", "08:00")
-	require.ErrorContains(t, err, "zone given to QuietHours is nil")
+	require.ErrorContains(t, err, "zone passed to QuietHours is nil")
 
 	now := time.Now().UTC()
 	clock := func(d time.Duration) string { return now.Add(d).Format("15:04") }
@@ -192,15 +192,15 @@ func TestMuxRefusesHandlersAtConstruction(t *testing.T) {
 		want     string
 	}{
 		"none":     {nil, "Mux: no handlers"},
-		"the same": {[]Handler{placed.Handle(handle), placed.Handle(handle)}, `type "placed.v1" of topic "orders" is given twice`},
+		"the same": {[]Handler{placed.Handle(handle), placed.Handle(handle)}, `type "placed.v1" of topic "orders" is registered twice`},
 		"the same type with other data": {
 			[]Handler{placed.Handle(handle), Define[int]("orders", "placed.v1").Handle(func(context.Context, int, Delivery) error { return nil })},
-			"is given twice",
+			"is registered twice",
 		},
 		"nil":           {[]Handler{placed.Handle(nil)}, `type "placed.v1" of topic "orders" is nil`},
 		"zero":          {[]Handler{{}}, "is nil"},
 		"nil fallback":  {[]Handler{Fallback(TransportFunc(nil))}, "the Fallback is nil"},
-		"two fallbacks": {[]Handler{Fallback(TransportFunc(accept)), Fallback(TransportFunc(accept))}, "the Fallback is given twice"},
+		"two fallbacks": {[]Handler{Fallback(TransportFunc(accept)), Fallback(TransportFunc(accept))}, "the Fallback is registered twice"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, err := Mux(tt.handlers...)

@@ -54,7 +54,7 @@ func (in *installation) cancel(tx *gorm.DB, f Filter) (int64, error) {
 func (in *installation) cancelSelection(f Filter) (store.Filter, error) {
 	touched := func(s Status) bool { return s == StatusPending || s.Dead() }
 	err := f.onlyStatuses(
-		"Cancel withdraws pending records, and dead ones that block a key", touched,
+		"Cancel applies to pending records and to dead records that block a key", touched,
 	)
 	if err != nil {
 		return store.Filter{}, err
@@ -113,9 +113,9 @@ func (in *installation) revision(id int64, r Revision) (change store.Revision, e
 	}
 	switch {
 	case id < 1:
-		return change, check.Invalid("revise: the id is %d, must be that of a record", id)
+		return change, check.Invalid("revise: the ID is %d, must be above 0", id)
 	case r.Recipient == nil && r.Payload == nil:
-		return change, check.Invalid("revise: nothing is set: give a Recipient or a Payload")
+		return change, check.Invalid("revise: nothing is set; set Recipient or Payload")
 	}
 	if r.Recipient != nil {
 		if err := check.Text("Recipient", *r.Recipient, maxRecipient); err != nil {
@@ -227,7 +227,7 @@ func (r DeliveryReport) check() (id int64, messageID string, err error) {
 		found.Addf("Reference and ExternalID are both empty")
 	}
 	if r.At.IsZero() {
-		found.Addf("At is zero; it is when the provider says that it happened")
+		found.Addf("At is zero; set it to the provider's timestamp for the event")
 	}
 	number, messageID, _ := strings.Cut(r.Reference, "-")
 	if id, err = strconv.ParseInt(number, 10, 64); err != nil {

@@ -39,7 +39,7 @@ func (h *Handler) readMinutes(db *gorm.DB, now *snapshot) error {
 	minutes, err := h.options.Plugin.StatsByMinute(db, chartSpan)
 	if err != nil && db.Statement.Context.Err() == nil {
 		h.noMinutes.Do(func() {
-			h.options.Logger.Warn("outbox: dashboard has no attempts by minute", "error", err)
+			h.options.Logger.Warn("outbox: dashboard cannot read attempts per minute", "error", err)
 		})
 		return nil
 	}
@@ -118,7 +118,7 @@ func (h *Handler) explainLate(db *gorm.DB, now *snapshot) (err error) {
 	switch {
 	case t.OldestFailing >= max(t.OldestDue, slowAfter):
 		since := time.Now().Add(-t.OldestFailing)
-		now.why = fmt.Sprintf("Messages of %s have failed since %s, most often with %s.",
+		now.why = fmt.Sprintf("Messages on %s have been failing since %s, most often with %s.",
 			t.Topic, iso(since), errorName(t.FailingCategory, t.FailingCode))
 	case t.OldestDue >= lateAfter:
 		now.why, err = h.explainOldest(db, t.Topic)

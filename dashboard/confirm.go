@@ -113,7 +113,8 @@ func (h *Handler) selectRecipient(
 	}
 	id, err := strconv.ParseInt(q.Get("recipient_of"), 10, 64)
 	if err != nil || id < 1 || verb != redact {
-		return refusal{http.StatusBadRequest, "recipient_of is a record id, and only for redact."}
+		return refusal{http.StatusBadRequest,
+			"recipient_of must be a record ID and is allowed only for redact."}
 	}
 	forbidden := refusal{http.StatusForbidden, "You may not select messages by this recipient."}
 	if !h.mayReveal(r, outbox.Record{Topic: f.Topic, TenantID: f.TenantID}) {
@@ -286,7 +287,7 @@ func confirmedMore(form url.Values) bool {
 	return more
 }
 
-var errIncomplete = refusal{http.StatusBadRequest, "The form is incomplete. Open its page again."}
+var errIncomplete = refusal{http.StatusBadRequest, "The form is incomplete. Reload the page."}
 
 // confirmedCount reads how many messages the user has confirmed, and how many are sent per second.
 func confirmedCount(form url.Values) (count int64, rate float64, err error) {
@@ -302,7 +303,7 @@ func confirmedCount(form url.Values) (count int64, rate float64, err error) {
 	if text := form.Get("rate"); text != "" {
 		if rate, err = strconv.ParseFloat(text, 64); err != nil {
 			return 0, 0, refusal{
-				http.StatusBadRequest, "The rate is a number of messages per second.",
+				http.StatusBadRequest, "The rate must be a number of messages per second.",
 			}
 		}
 	}

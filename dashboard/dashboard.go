@@ -114,7 +114,8 @@ func (h *Handler) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	for {
 		if _, err := h.stats(ctx); err != nil && ctx.Err() == nil {
-			h.options.Logger.WarnContext(ctx, "outbox: dashboard has no sample", "error", err)
+			h.options.Logger.WarnContext(ctx, "outbox: dashboard cannot sample statistics", "error",
+				err)
 		}
 		select {
 		case <-ctx.Done():

@@ -44,14 +44,13 @@ func (s *site) answerTo(r *http.Request, err error) refusal {
 	case errors.Is(err, context.DeadlineExceeded):
 		return refusal{
 			http.StatusServiceUnavailable,
-			"The database did not answer in " + since(s.options.Timeout) +
-				". Filter by status or time, too, to read fewer records.",
+			"The database did not respond within " + since(s.options.Timeout) +
+				". Add a status or time filter to read fewer records.",
 		}
 	}
 	s.options.Logger.ErrorContext(r.Context(), "outbox: dashboard query failed", "error", err)
 	return refusal{
 		http.StatusInternalServerError,
-		"The database refused the query or cannot be reached. The log of the application has " +
-			"the reason.",
+		"The query failed or the database is unreachable. See the application's log for details.",
 	}
 }

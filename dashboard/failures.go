@@ -92,7 +92,7 @@ func (f failures) Times() []timeField {
 
 // failedLabel renames a parameter for the time of the end, which is a failure for all messages
 // here.
-func failedLabel(label string) string { return strings.Replace(label, "Ended", "Failed", 1) }
+func failedLabel(label string) string { return strings.Replace(label, "Finished", "Failed", 1) }
 
 // Rest returns the parameters that the form of the page has no field for.
 func (f failures) Rest() url.Values {

@@ -48,7 +48,7 @@ func parseFilter(q url.Values) (outbox.Filter, error) {
 	q = filterQuery(q)
 	if len(q["id"]) > maxValues || len(q["status"]) > maxValues {
 		return outbox.Filter{}, refusal{
-			http.StatusBadRequest, "Select at most " + count(maxValues) + " messages by id.",
+			http.StatusBadRequest, "Select at most " + count(maxValues) + " messages by ID.",
 		}
 	}
 	for name := range q {
@@ -74,7 +74,8 @@ func parseFilter(q url.Values) (outbox.Filter, error) {
 		case strings.Count(text, "-") == 4 && len(q["id"]) == 1: // List checks the rest
 			f.MessageID = text
 		default:
-			return f, refusal{http.StatusBadRequest, "An id is a whole number or a message id."}
+			return f, refusal{http.StatusBadRequest,
+				"An ID must be a whole number or a message ID."}
 		}
 	}
 	for name, to := range map[string]*time.Time{
@@ -135,7 +136,7 @@ func parseTime(text string) (time.Time, error) {
 		}
 	}
 	return time.Time{}, refusal{
-		http.StatusBadRequest, "A time has the form 2026-01-31T15:04, in UTC.",
+		http.StatusBadRequest, "Enter times like 2026-01-31T15:04, in UTC.",
 	}
 }
 
@@ -171,8 +172,8 @@ var labels = map[string]string{
 	"id": "Id", "topic": "Topic", "type": "Type", "tenant": "Tenant", "status": "Status",
 	"category": "Category", "code": "Code", "no_code": "Without code", "key": "Idempotency key",
 	"ordering_key": "Ordering key", "blocking": "Blocks its key", "from": "Enqueued from",
-	"to": "Enqueued before", "ended_from": "Ended from", "ended_to": "Ended before",
-	"report": "Provider’s report",
+	"to": "Enqueued before", "ended_from": "Finished from", "ended_to": "Finished before",
+	"report": "Delivery report",
 }
 
 // maxShown is the number of ids that a page shows. Of more, it shows only how many they are.

@@ -109,7 +109,7 @@ func TestAFleetPausesAndResumesAllDatabases(t *testing.T) {
 			require.Len(t, held, 1-i)
 		}
 	}
-	require.Contains(t, pageText(get(t, f, "/databases/EU/pause")), "This concerns only EU")
+	require.Contains(t, pageText(get(t, f, "/databases/EU/pause")), "This applies only to EU")
 }
 
 func TestAFleetRedrivesWhatWasCountedAtOneRate(t *testing.T) {

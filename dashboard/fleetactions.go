@@ -40,7 +40,7 @@ func (f *Fleet) report(w http.ResponseWriter, r *http.Request, next string, all 
 
 var errIDs = refusal{
 	http.StatusBadRequest,
-	"Two databases can have the same id. Select messages in the list of their database.",
+	"IDs are not unique across databases. Select messages from their own database's list.",
 }
 
 // byID reports whether a query or a form names records by their ids.

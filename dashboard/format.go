@@ -177,9 +177,9 @@ func reasonText(r policy.HoldReason) string {
 	case policy.HoldRateLimited:
 		return "Rate limited by the provider"
 	case policy.HoldBreakerOpen:
-		return "Stopped, because the provider fails"
+		return "Stopped because the provider is failing"
 	case "refused":
-		return "Stopped by an older worker after a streak of refusals"
+		return "Stopped by an older worker after a streak of rejections"
 	}
 	return string(r)
 }

@@ -77,7 +77,7 @@ func (h *Handler) pause(r *http.Request) (string, any, error) {
 	if text := r.PostForm.Get("for"); text != "" {
 		var err error
 		if o.For, err = time.ParseDuration(text); err != nil || o.For <= 0 {
-			return "", nil, refusal{http.StatusBadRequest, "The duration has the form 30m or 4h."}
+			return "", nil, refusal{http.StatusBadRequest, "Enter a duration like 30m or 4h."}
 		}
 	}
 	o.Note = h.signed(r, o.Note)

@@ -36,7 +36,7 @@ func backToMessage(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) message(r *http.Request, reveal bool) (view, error) {
 	id, err := strconv.ParseInt(r.PathValue("id"), 10, 64)
 	if err != nil {
-		return view{}, refusal{http.StatusNotFound, "A record id is a whole number."}
+		return view{}, refusal{http.StatusNotFound, "A record ID must be a whole number."}
 	}
 	db := h.db.WithContext(r.Context())
 	record, notFound := h.options.Plugin.Get(db, id, outbox.GetOptions{})
@@ -54,7 +54,7 @@ func (h *Handler) message(r *http.Request, reveal bool) (view, error) {
 	if reveal {
 		if !allowed {
 			return view{}, refusal{
-				http.StatusForbidden, "You may not see the private data of this message.",
+				http.StatusForbidden, "You may not see this message's private data.",
 			}
 		}
 		h.audit(r, action, "revealed", id)
@@ -203,7 +203,7 @@ func (m message) state() event {
 		return event{At: *m.DeadAt, Title: statusText(m.Status), Tone: statusTone(m.Status)}
 	case m.Status == outbox.StatusProcessing && m.LeasedUntil != nil:
 		return event{
-			At: *m.LeasedUntil, Title: "In flight. The lease ends",
+			At: *m.LeasedUntil, Title: "In flight. The lease expires",
 			Detail: "by " + text(m.LeaseOwner), Tone: "busy", Future: true,
 		}
 	}

@@ -114,14 +114,14 @@ func (op operation) Result() string {
 	}
 	switch {
 	case op.State == outbox.OperationFailed:
-		text += " Then the database refused the change. The log of the application has the reason."
+		text += " Then a database error occurred. See the application's log for details."
 	case op.State == outbox.OperationLost:
-		text += " Then its process ended, or lost the database. The rest is unchanged."
+		text += " Then its process exited or lost its database connection. The rest is unchanged."
 	case op.State == outbox.OperationStopped:
 		text += " The rest is unchanged."
 	case op.Incomplete():
-		text += " The others keep it, because they were in flight or are new. Search again when " +
-			"they have ended, and delete their content."
+		text += " The others were in flight or are new, and still have their content. Search " +
+			"again when they have finished, and delete it."
 	case op.State == outbox.OperationFinished && op.Done < op.Count:
 		text += " The others changed in the meantime."
 	}

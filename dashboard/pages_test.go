@@ -42,9 +42,9 @@ func TestPagesWithoutData(t *testing.T) {
 func TestInvalidQueries(t *testing.T) {
 	h, _ := open(t, Options{})
 	for path, text := range map[string]string{
-		"/messages?id=x":           "An id is a whole number or a message id",
+		"/messages?id=x":           "An ID must be a whole number or a message ID",
 		"/messages?status=dead":    "status &#34;dead&#34; is unknown",
-		"/messages?from=yesterday": "A time has the form",
+		"/messages?from=yesterday": "Enter times like",
 		"/messages?after=1":        "Start with the first page",
 		"/failures?status=sent":    "Failures counts rejected and failed records",
 	} {
@@ -56,7 +56,7 @@ func TestInvalidQueries(t *testing.T) {
 	require.Contains(t, page, `name="topic" list="topics" value="email"`, "the form keeps what is right")
 	require.Contains(t, page, `name="from" value="2026-01-31T15:04:05"`)
 	w := request(h, http.MethodGet, "/messages?id=x", nil, "Accept", "application/json")
-	require.JSONEq(t, `{"error": "An id is a whole number or a message id."}`, w.Body.String())
+	require.JSONEq(t, `{"error": "An ID must be a whole number or a message ID."}`, w.Body.String())
 }
 
 // The messages of one outage must not hide that others are dead, too.
@@ -68,7 +68,9 @@ func TestAnOutageHidesNoOtherFailures(t *testing.T) {
 	text := pageText(get(t, h, "/"))
 	require.Contains(t, text, "10,001 messages failed or were rejected")
 	require.Contains(t, text, "sms On time – up to 0 s up to 0 0 0 0 0 1 ")
-	require.Contains(t, pageText(get(t, h, "/failures")), "2 causes")
+	failures := pageText(get(t, h, "/failures"))
+	require.Contains(t, failures, "2 causes")
+	require.Contains(t, failures, "Failed from")
 }
 
 // What a provider holds is late for its recipients. What a person has paused is expected to wait.
@@ -85,7 +87,7 @@ func TestTheHeadlineCountsWhatNobodyPaused(t *testing.T) {
 	h.overview.expire()
 	text := pageText(get(t, h, "/"))
 	require.Contains(t, text, "Longest wait 2 h")
-	require.Contains(t, text, "email: stopped, because the provider fails; next try at")
+	require.Contains(t, text, "email: stopped because the provider is failing; next try at")
 }
 
 // A refresh must not move a button under the mouse, so regions that refresh have only links and
@@ -433,6 +435,6 @@ func TestAHoldThatIsOver(t *testing.T) {
 	require.NoError(t, db.Table("outbox_lanes").Where("topic = 'email'").Updates(over).Error)
 	enqueue(t, db, 1, outbox.Message{Topic: "email"})
 	for _, path := range []string{"/", "/lanes"} {
-		require.Contains(t, pageText(get(t, h, path)), "the next message is tried", path)
+		require.Contains(t, pageText(get(t, h, path)), "the next message is sent as a probe", path)
 	}
 }

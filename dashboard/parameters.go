@@ -29,7 +29,7 @@ func checkParameters(r *http.Request) error {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err == nil && r.Method == http.MethodPost {
 		if len(values) > 0 {
-			return refusal{http.StatusBadRequest, "Send the parameters of a POST in its body."}
+			return refusal{http.StatusBadRequest, "Send POST parameters in the request body."}
 		}
 		err = r.ParseForm()
 		values = r.PostForm

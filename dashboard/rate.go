@@ -20,7 +20,7 @@ func (h *Handler) ratePage(r *http.Request) (view, error) {
 			rate = set
 		}
 	}
-	return view{Template: "rate", Title: "Rate of a tenant", Section: "lanes", Data: rate}, err
+	return view{Template: "rate", Title: "Tenant rate limit", Section: "lanes", Data: rate}, err
 }
 
 // setRate sets how fast the messages of a tenant may be sent.
@@ -34,7 +34,7 @@ func (h *Handler) setRate(r *http.Request) (string, any, error) {
 		perMinute, err := strconv.ParseFloat(text, 64)
 		if err != nil || perMinute != 0 && !(perMinute >= 0.06 && perMinute <= 60e6) { // also NaN
 			return "", nil, refusal{
-				http.StatusBadRequest, "The rate is 0.06 to 60,000,000 messages per minute.",
+				http.StatusBadRequest, "The rate must be 0.06 to 60,000,000 messages per minute.",
 			}
 		}
 		rate.PerSecond = perMinute / 60

@@ -76,7 +76,7 @@ func (h *Handler) findText(r *http.Request, text string, a Action) (messages, er
 		return messages{}, err
 	}
 	if text == "" {
-		return messages{}, refusal{http.StatusBadRequest, "Type what you know about the message."}
+		return messages{}, refusal{http.StatusBadRequest, "Enter something to search for."}
 	}
 	recipients := h.mayReveal(r, outbox.Record{Topic: a.Topic, TenantID: a.TenantID})
 	if recipients {

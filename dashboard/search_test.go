@@ -29,7 +29,7 @@ func TestSearch(t *testing.T) {
 	}
 	w := request(h, http.MethodPost, "/search", url.Values{"text": {" "}})
 	require.Equal(t, http.StatusBadRequest, w.Code)
-	require.Contains(t, w.Body.String(), "Type what you know")
+	require.Contains(t, w.Body.String(), "Enter something to search for")
 }
 
 // Who may not see the recipient of a message cannot find out by a search for it.

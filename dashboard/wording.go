@@ -56,7 +56,7 @@ func (t actionText) effects(n int64) string {
 var texts = map[Verb]actionText{
 	Redrive: {
 		Name: "Redrive", before: "Redrive", does: "Sends it again", doesMany: "Sends them again",
-		effect:     ", with a new budget of attempts. Fix the cause first.",
+		effect:     ", with a fresh set of attempts. Fix the cause first.",
 		done:       "become pending again",
 		Impossible: "Only failed and rejected messages can be redriven.",
 	},
@@ -65,37 +65,37 @@ var texts = map[Verb]actionText{
 		does: "Sends it", doesMany: "Sends them",
 		effect:     " without waiting for the next attempt. Fix the cause first.",
 		done:       "become due",
-		Impossible: "Only messages that wait for their next attempt can be retried.",
+		Impossible: "Only messages waiting for their next attempt can be retried.",
 	},
 	sendAgain: {
 		Name: "Send again", before: "Send", after: " again",
 		does: "Sends a copy of it", doesMany: "Sends a copy of each",
-		effect: ". The provider has accepted the first, so the recipient may get the " +
+		effect: ". The provider already accepted the original, so the recipient may get the " +
 			"message twice.",
 		done: "been sent again",
 		Impossible: "Only messages that were sent can be sent again. " +
-			"If one has a copy, select that.",
+			"If a message already has a copy, select the copy.",
 	},
 	Cancel: {
-		Name: "Cancel", before: "Cancel", does: "Withdraws it", doesMany: "Withdraws them",
-		effect: " for good. Messages that are in flight are not affected.", done: "been cancelled",
+		Name: "Cancel", before: "Cancel", does: "Cancels it", doesMany: "Cancels them",
+		effect:     " permanently. Messages that are in flight are not affected.",
+		done:       "been cancelled",
 		Impossible: "Only pending messages can be cancelled.",
 	},
 	redact: {
 		Name: "Delete content", before: "Delete the content of",
 		does: "Deletes its recipient", doesMany: "Deletes their recipients",
-		effect: ", payload, headers, error text and provider’s id. The record stays as proof. " +
-			"What has not been sent is withdrawn. This cannot be undone.",
-		done: "lost their content",
-		Impossible: "They have no content, or they are in flight: " +
-			"try again when they have ended.",
+		effect: ", payload, headers, error text and provider ID. The record is kept as " +
+			"evidence. Unsent messages are cancelled. This cannot be undone.",
+		done:       "been redacted",
+		Impossible: "They have no content or are in flight. Try again when they have finished.",
 	},
 	Purge: {
 		Name: "Purge", before: "Purge",
 		does: "Deletes it", doesMany: "Deletes them",
-		effect: " from the table, with the idempotency keys: a request that is repeated " +
-			"afterwards sends its message again. This cannot be undone.",
+		effect: " from the table and frees the idempotency keys, so a repeated request will " +
+			"send its message again. This cannot be undone.",
 		done:       "been deleted",
-		Impossible: "Only messages that have ended can be purged.",
+		Impossible: "Only finished messages can be purged.",
 	},
 }

@@ -85,18 +85,18 @@ func (b *backlog) register() error {
 	b.held, errs[2] = meter.Int64ObservableGauge("outbox.topic.held",
 		metric.WithDescription("1 while a topic is held for this reason, 0 otherwise."))
 	b.tenants, errs[3] = meter.Int64ObservableGauge("outbox.tenants.held",
-		metric.WithUnit("{tenant}"), metric.WithDescription("Tenants of a topic that are held."))
+		metric.WithUnit("{tenant}"), metric.WithDescription("Held tenants in a topic."))
 	b.failing, errs[4] = meter.Int64ObservableGauge("outbox.failing.messages",
 		metric.WithUnit("{message}"),
-		metric.WithDescription("Messages that an attempt has failed to send, until they end."))
+		metric.WithDescription("Unfinished messages with at least one failed attempt."))
 	b.failingFor, errs[5] = meter.Float64ObservableGauge("outbox.oldest_failing.age",
 		metric.WithUnit("s"),
-		metric.WithDescription("How long ago the first of the failing messages was first due."))
+		metric.WithDescription("Time since the oldest failing message first became due."))
 	b.blocked, errs[6] = meter.Int64ObservableGauge("outbox.keys.blocked",
 		metric.WithUnit("{key}"),
-		metric.WithDescription("Ordering keys that wait for a dead message."))
+		metric.WithDescription("Ordering keys blocked by a dead message."))
 	b.unserved, errs[7] = meter.Int64ObservableGauge("outbox.topic.unserved",
-		metric.WithDescription("1 while messages wait and no processor serves their topic."))
+		metric.WithDescription("1 while messages are waiting and no processor serves their topic."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return err
 	}

@@ -64,13 +64,13 @@ func (m *metrics) create(meter metric.Meter) error {
 		return h
 	}
 	m.operation = seconds("messaging.client.operation.duration",
-		"Duration of a call of Enqueue or EnqueueAll.", operationBuckets)
+		"Duration of an Enqueue or EnqueueAll call.", operationBuckets)
 	m.process = seconds("messaging.process.duration",
 		"Duration of an attempt to deliver a message.", operationBuckets)
 	m.wait = seconds("outbox.message.wait",
 		"Time from when a message is due to its first attempt.", waitBuckets)
 	m.latency = seconds("outbox.message.latency",
-		"Time from the enqueue of a message until its transport accepted it.", waitBuckets)
+		"Time from enqueueing a message until its transport accepted it.", waitBuckets)
 	return errors.Join(errs...)
 }
 

@@ -103,17 +103,17 @@ func (p *processors) topics(name string) (topics []string) {
 func (p *processors) register(meter metric.Meter) error {
 	var errs [5]error
 	p.running, errs[4] = meter.Int64ObservableUpDownCounter("outbox.processor.in_flight",
-		metric.WithUnit("{message}"), metric.WithDescription("Messages inside transports."))
+		metric.WithUnit("{message}"), metric.WithDescription("Messages in flight."))
 	p.claimed, errs[0] = meter.Int64ObservableCounter("outbox.processor.claimed",
 		metric.WithUnit("{record}"), metric.WithDescription("Records that processors claimed."))
 	p.records, errs[1] = meter.Int64ObservableCounter("outbox.processor.records",
 		metric.WithUnit("{record}"), metric.WithDescription("Claimed records by their outcome."))
 	p.errors, errs[2] = meter.Int64ObservableCounter("outbox.processor.errors",
 		metric.WithUnit("{error}"), metric.WithDescription(
-			"Claims that the database refused, and outcomes that it did not take in time."))
+			"Failed claims, and outcomes that could not be written in time."))
 	p.concurrency, errs[3] = meter.Int64ObservableUpDownCounter("outbox.processor.concurrency",
 		metric.WithUnit("{message}"),
-		metric.WithDescription("Most messages that can be inside transports at once."))
+		metric.WithDescription("Maximum number of messages in flight."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return err
 	}

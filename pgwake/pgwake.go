@@ -42,7 +42,7 @@ var ErrNoNotifications error = noNotifications{}
 type noNotifications struct{}
 
 func (noNotifications) Error() string {
-	return "pgwake: notifications do not arrive, probably because of a transaction pooler; " +
+	return "pgwake: notifications are not arriving, probably because of a transaction pooler; " +
 		"connect directly to the server"
 }
 

@@ -58,14 +58,14 @@ func (b Breaker) WithDefaults() Breaker {
 func (b Breaker) Validate() error {
 	var found problems
 	found.unless(b.Failures >= 0 && b.Failures <= maxFailures,
-		"breaker failures are %d, must be 0 to %d", b.Failures, maxFailures)
+		"breaker failures is %d, must be 0 to %d", b.Failures, maxFailures)
 	found.unless(b.Failures != 0 || b == (Breaker{}),
 		"breaker has a cooldown but no failures; set failures to 1 or more")
 	b = b.WithDefaults()
 	found.unless(b.Cooldown >= time.Second && b.Cooldown <= maxCooldown,
 		"breaker cooldown is %v, must be 1s to %v", b.Cooldown, maxCooldown)
 	found.unless(b.MaxCooldown >= b.Cooldown && b.MaxCooldown <= maxCooldown,
-		"breaker max cooldown is %v, must be the cooldown, %v, to %v",
+		"breaker max cooldown is %v, must be from the cooldown (%v) to %v",
 		b.MaxCooldown, b.Cooldown, maxCooldown)
 	return errors.Join(found...)
 }

@@ -41,7 +41,7 @@ func (r Rate) Validate() error {
 	}
 	var found problems
 	found.unless(r.PerSecond >= minPerSecond && r.PerSecond <= maxPerSecond, // also refuses NaN
-		"rate is %v a second, must be %v to %v", r.PerSecond, minPerSecond, maxPerSecond)
+		"rate is %v per second, must be %v to %v", r.PerSecond, minPerSecond, maxPerSecond)
 	found.unless(r.Burst >= 0 && r.Burst <= maxBurst,
 		"rate has a burst of %d, must be 1 to %d", r.Burst, int(maxBurst))
 	return errors.Join(found...)

@@ -53,8 +53,8 @@ func (a *authenticator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.begin(w)
 	default:
 		http.Error(
-			w, "outbox serve: open the URL that the command has printed. It works once. For "+
-				"another browser, start the command again.", http.StatusForbidden,
+			w, "outbox serve: open the URL that the command printed. It works only once. To use "+
+				"another browser, restart the command.", http.StatusForbidden,
 		)
 	}
 }

@@ -13,13 +13,14 @@ var cancelCommand = command{
 	name: "cancel",
 	does: "cancel pending messages",
 	body: `
-Cancels the pending messages that match all filters, earliest due first. Messages that are
-being sent or have ended do not change.
+Cancels the pending messages that match all filters, earliest due first. Messages that are in
+flight or finished are not affected.
 
-Workers can keep running. The command uses short transactions of 1000 records with pauses
-between them. If it is interrupted, the completed transactions stay in effect.
+Workers can keep running. The command uses short transactions of 1000 records, with delays
+between them. If it is interrupted, completed transactions stay in effect.
 
-With --blocking, it cancels dead messages that block their ordering keys. The keys continue.
+With --blocking, it cancels dead messages that block their ordering keys, which unblocks those
+keys.
 
 If several tenants use the same --key, also set --tenant.
 
@@ -51,7 +52,7 @@ func (c *call) cancel(ctx context.Context, f outbox.Filter, dryRun bool) error {
 			})
 		if err == nil && n == 0 {
 			err = nothingError(
-				`no message was cancelled: no pending one matches; see "outbox explain ID"`,
+				`no message was cancelled: no pending message matches; see "outbox explain ID"`,
 			)
 		}
 		return c.report(tally{done: "cancelled", count: n, dryRun: dryRun, err: err})

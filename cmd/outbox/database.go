@@ -52,7 +52,7 @@ func (c *call) source() (source, error) {
 	file, isSQLite := strings.CutPrefix(dsn, "sqlite:")
 	switch {
 	case dsn == "":
-		return source{}, usageError("no database: give --dsn or set DATABASE_URL")
+		return source{}, usageError("no database: pass --dsn or set DATABASE_URL")
 	case strings.HasPrefix(dsn, "mysql://"):
 		return mysqlSource(dsn)
 	case driverDSN.MatchString(dsn):
@@ -231,13 +231,14 @@ func (c *call) hint(err error) error {
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w; the server does not answer: check the host and port in the DSN", err)
+		return fmt.Errorf("%w; the server is not responding: check the host and port in the DSN",
+			err)
 	case is("42P01", "no such table", "Error 1146"):
 		return fmt.Errorf(`%w; set --table, or create it with "outbox migrate"`, err)
 	case is("42703", "no such column", "Error 1054") &&
 		!strings.Contains(err.Error(), c.tenant()):
-		return fmt.Errorf("%w; the table is of an older release: update it with "+
-			"\"outbox migrate\", and the --tenant-column and --tenant-type of the application", err)
+		return fmt.Errorf("%w; the table is from an older release: update it with "+
+			"\"outbox migrate\", using the application's --tenant-column and --tenant-type", err)
 	case is("42703", "no such column", "Error 1054"):
 		return fmt.Errorf(
 			"%w; set --tenant-column and --tenant-type as in the application", err,

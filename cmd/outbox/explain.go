@@ -15,9 +15,9 @@ var explainCommand = command{
 	takes: "ID...",
 	does:  "show why records have not been sent, and when this changes",
 	body: `
-Prints one line per record: its state, the reason, and what happens next. Examples are a
-later due time, a worker that holds the lease, a retry after an error, or a permanent
-failure. The last failed attempts follow. Payloads and recipients are not printed.
+Prints one line per record: its state, the reason, and what happens next. The reason may be a
+later due time, a worker's lease, a pending retry or a permanent failure. Recent failed
+attempts follow. Payloads and recipients are not printed.
 
 JSON: an array of {id, found, explanation}.`,
 	example: "outbox explain 4711 4712",
@@ -34,7 +34,7 @@ type explanationJSON struct {
 
 func (c *call) explain(ctx context.Context) error {
 	if len(c.args) == 0 {
-		return usageError("no record ids; pass at least one")
+		return usageError("no record IDs; pass at least one")
 	}
 	ids, err := parseIDs(strings.Join(c.args, " "))
 	if err != nil {

@@ -13,17 +13,17 @@ import (
 
 var failuresCommand = command{
 	name: "failures",
-	does: "group the messages that fail or have failed by cause",
+	does: "group dead and failing messages by cause",
 	body: `
-Groups messages by topic, type, category and code, largest group first. The first list has the
-rejected and failed messages. The second has those that wait for a retry, with the times at
-which they were first due. Without filters, it groups all of them.
+Groups messages by topic, type, category and code, largest group first. The first list shows
+rejected and failed messages. The second shows messages waiting for a retry, with the times
+when they were first due. Without filters, all messages are grouped.
 
-To send the messages of a group again, pass its values to "outbox redrive", and --no-code if it
-has no code. To see why one of them failed, pass its SAMPLE to "outbox explain".
+To retry a group, pass its values to "outbox redrive", adding --no-code if it has no code. To
+see why one of its messages failed, pass the SAMPLE to "outbox explain".
 
-Counting begins with the last message that died and stops at --limit. Of those that wait, it
-begins with the first, and the limit is for each topic.
+Counting stops at --limit. Dead messages are counted newest first. Messages waiting for a
+retry are counted oldest first, and the limit applies per topic.
 
 JSON: the first list, or with --failing the second: an array of {topic, type, category, code,
 count, first, last, sample_id, capped}.`,
@@ -38,7 +38,7 @@ count, first, last, sample_id, capped}.`,
 		c.number(
 			&o.filter.Limit, "limit", "count at most `N` messages; default: 100,000", math.MaxInt,
 		)
-		c.flags.BoolVar(&o.failing, "failing", false, "only messages that wait for a retry")
+		c.flags.BoolVar(&o.failing, "failing", false, "only messages waiting for a retry")
 		return func(ctx context.Context) error { return c.failures(ctx, o) }
 	},
 }
@@ -68,8 +68,8 @@ func (c *call) failures(ctx context.Context, o failuresOptions) error {
 	}
 	f := o.filter
 	if o.failing && (f.BlocksKey || !f.EndedFrom.IsZero() || !f.EndedTo.IsZero()) {
-		return usageError("--blocking, --died-from and --died-to select dead messages, and " +
-			"--failing those that wait for a retry")
+		return usageError("--blocking, --died-from and --died-to select dead messages, but " +
+			"--failing selects messages waiting for a retry")
 	}
 	o.filter.All = !selects(o.filter)
 	return c.database(ctx, func(db *gorm.DB) (err error) {

@@ -71,10 +71,10 @@ func betweenIDs(r rune) bool {
 
 func parseIDs(value string) ([]int64, error) {
 	if strings.Contains(strings.TrimSpace(value), "\n") && groupedDigits.MatchString(value) {
-		return nil, errors.New("must have one id a line, without thousands separators")
+		return nil, errors.New("must have one ID per line, without thousands separators")
 	}
 	texts := strings.FieldsFunc(value, betweenIDs)
-	wrong := errors.New("must be record ids: whole numbers above 0")
+	wrong := errors.New("must be record IDs: whole numbers above 0")
 	if len(texts) == 0 { // no ids would select all records
 		return nil, wrong
 	}
@@ -118,7 +118,7 @@ func (c *call) age(to *time.Duration, name, usage string) {
 
 // parseAge is like time.ParseDuration, but also accepts leading days: "7d", "1d12h", "36h".
 func parseAge(value string) (time.Duration, error) {
-	wrong := errors.New("must be a length of time above 0, like 7d, 36h or 1d12h")
+	wrong := errors.New("must be a duration above 0, like 7d, 36h or 1d12h")
 	var days uint64
 	var err error
 	if front, rest, ok := strings.Cut(value, "d"); ok {

@@ -9,8 +9,8 @@ import (
 )
 
 const exitCodes = `Exit codes:
-  0  success, also if there was nothing to do
-  1  database error or interrupt; the command reports what it did, and that stays done
+  0  success, including when there was nothing to do
+  1  database error or interrupt; changes made so far are reported and remain
   2  invalid command line; nothing was done
   3  explain: a record does not exist; cancel, revise, pause, operations --stop: nothing
      was changed
@@ -38,7 +38,7 @@ postgres://…, postgresql://…, "host=… dbname=…", sqlite:FILE, the name o
 .db or .sqlite, and for MySQL and MariaDB mysql://… or the DSN that the application passes to
 GORM, like "user:password@tcp(host)/database".
 
-The list of processes shows a password in --dsn. Use DATABASE_URL or PGPASSWORD to hide it.
+A password in --dsn is visible in the process list. Use DATABASE_URL or PGPASSWORD instead.
 
 Only "migrate" changes the schema. Only "list --reveal" and "serve --reveal" show payloads,
 headers and recipients. Times are in UTC. Results go to stdout, progress and errors to stderr.

@@ -12,29 +12,29 @@ import (
 
 var pauseCommand = command{
 	name: "pause",
-	does: "stop the delivery of a topic, or of one tenant or type in it, in every process",
+	does: "pause a topic, or one tenant or type within it, in every process",
 	body: `
-Processors stop within their poll interval. What is being sent ends as usual; everything else
-keeps its place, its attempts and its due time. Without --for and --until the pause lasts until
-"outbox resume". JSON is the lane as "outbox lanes" prints it.`,
-	example: "outbox pause --topic email --for 30m --note \"ana: provider migrates\"",
+Processors stop within their poll interval. Messages in flight finish normally; the rest keep
+their position, attempts and due time. Without --for or --until, the pause lasts until "outbox
+resume". JSON: the lane, as "outbox lanes" prints it.`,
+	example: "outbox pause --topic email --for 30m --note \"ana: provider maintenance\"",
 	setup: func(c *call) func(ctx context.Context) error {
 		var lane outbox.Lane
 		var o outbox.PauseOptions
 		c.laneFlags(&lane)
 		c.age(&o.For, "for", "for this `TIME`, like 30m or 1d12h")
 		c.time(&o.Until, "until", "until this `TIME`, like 2026-01-31T15:04:05Z")
-		c.text(&o.Note, "note", "a `TEXT` for other operators: who and why")
+		c.text(&o.Note, "note", "`TEXT` that tells other operators who and why")
 		return withTopic(&lane, func(ctx context.Context) error { return c.pause(ctx, lane, o) })
 	},
 }
 
 var resumeCommand = command{
 	name: "resume",
-	does: "let a lane that is held deliver again",
+	does: "resume delivery of a held topic, tenant or type",
 	body: `
-It ends a pause, and also a hold by the provider's answers or by a breaker. Processors notice
-within their poll interval. JSON is {resumed}: whether the lane was held.`,
+Lifts a pause, or a hold caused by provider throttling or a circuit breaker. Processors notice
+within their poll interval. JSON: {resumed}, which says whether the lane was held.`,
 	example: "outbox resume --topic email",
 	setup: func(c *call) func(ctx context.Context) error {
 		var lane outbox.Lane
@@ -47,11 +47,11 @@ var lanesCommand = command{
 	name: "lanes",
 	does: "list the topics and tenants that are held, and why",
 	body: `
-REASON is paused (by an operator), rate_limited (the provider asked for a wait), breaker_open (the
-provider failed too often in a row) or refused (an older worker saw ten refusals in a
-row). When UNTIL has passed, one message goes first, and its outcome decides. JSON is an array
-of {topic, tenant_id, type, reason, until, note}; until is null if the pause lasts until
-"outbox resume".`,
+REASON is paused (by an operator), rate_limited (the provider is throttling requests),
+breaker_open (too many consecutive provider failures) or refused (an older worker saw ten
+consecutive rejections). Once UNTIL has passed, one message is sent as a probe, and its
+outcome decides whether the hold is lifted. JSON: an array of {topic, tenant_id, type, reason,
+until, note}; until is null if the pause lasts until "outbox resume".`,
 	example: "outbox lanes",
 	setup: func(c *call) func(ctx context.Context) error {
 		return c.lanes
@@ -90,7 +90,7 @@ func (c *call) pause(ctx context.Context, lane outbox.Lane, o outbox.PauseOption
 				return c.print(l, func(w io.Writer) { lanesTable(w, []outbox.LaneState{l}) })
 			}
 		}
-		return nothingError("the pause is over already: its end has passed")
+		return nothingError("the pause's end time has already passed")
 	})
 }
 

@@ -29,11 +29,11 @@ last ID of this page.
 The order depends on --status:
 
   only pending or processing                   by topic, earliest due first
-  only rejected, failed, cancelled or expired  last ended first
+  only rejected, failed, cancelled or expired  most recently finished first
   anything else                                newest first
 
-If no index finds the records, the search stops after half a second, and the command tells how
-to go on. With --json, it searches to the end.
+If no index applies, the search stops after half a second and the command prints how to
+continue. With --json, it searches to the end.
 
 STATUS is "pending, expired" if a message has expired and no processor has marked it yet.
 
@@ -59,8 +59,8 @@ recipient are included only with --reveal.`,
 		)
 		c.time(&f.EnqueuedFrom, "enqueued-from", "enqueued at this `TIME` (RFC 3339) or later")
 		c.time(&f.EnqueuedTo, "enqueued-to", "enqueued before this `TIME`")
-		c.time(&f.EndedFrom, "ended-from", "ended, with any status, at this `TIME` or later")
-		c.time(&f.EndedTo, "ended-to", "ended before this `TIME`")
+		c.time(&f.EndedFrom, "ended-from", "finished, with any status, at this `TIME` or later")
+		c.time(&f.EndedTo, "ended-to", "finished before this `TIME`")
 		c.flags.BoolVar(&f.All, "all", false, "all records; the default without filters")
 		c.number(
 			&f.Limit, "limit",
@@ -108,7 +108,7 @@ func (c *call) list(ctx context.Context, o outbox.ListOptions) error {
 		}
 		switch next := found.Next.ID; {
 		case next != 0 && !found.Since.IsZero():
-			c.note("these are the messages enqueued since %s: use --after %d to search the others",
+			c.note("these are the messages enqueued since %s: use --after %d to search older ones",
 				stamp(&found.Since), next)
 		case next != 0:
 			c.note("there may be more records: use --after %d", next)

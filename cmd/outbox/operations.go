@@ -15,11 +15,12 @@ import (
 
 var operationsCommand = command{
 	name: "operations",
-	does: "list who paused, resumed or changed many messages, or stop it",
+	does: "list pauses, resumes and bulk changes, or stop a running one",
 	body: `
-Lists what this command and the dashboard did, newest first, from every machine. STATE is
-running, finished, stopped, failed, or lost if its process died. What was done stays done.
-With --stop, a running operation ends after its current chunk. --json shows the whole filter.
+Lists the operations run by this command and the dashboard on any machine, newest first. STATE
+is running, finished, stopped, failed, or lost if the process crashed. Changes made before an
+operation stops remain in effect. With --stop, a running operation stops after its current
+chunk. --json shows the whole filter.
 
 JSON: an array of {id, action, actor, filter, note, count, rate, done, state, began, ended},
 or with --stop {stopped}.`,
@@ -72,7 +73,7 @@ func (c *call) stopOperation(ctx context.Context, id int64) error {
 			return nothingError("no such operation is running")
 		}
 		return c.print(map[string]bool{"stopped": true}, func(w io.Writer) {
-			_, _ = fmt.Fprintln(w, "it ends after its current chunk")
+			_, _ = fmt.Fprintln(w, "it will stop after its current chunk")
 		})
 	})
 }

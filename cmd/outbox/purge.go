@@ -12,31 +12,30 @@ import (
 
 var purgeCommand = command{
 	name: "purge",
-	does: "delete old records that have ended",
+	does: "delete old finished records",
 	body: `
-Deletes records by the time at which they ended, or with --id or --recipient of any age.
-Pending and processing records are never deleted: cancel them first. The idempotency key is
-deleted with its record: a request that is repeated later creates a new message.
+Deletes records by the time they finished or, with --id or --recipient, regardless of age.
+Pending and processing records are never deleted; cancel them first. Deleting a record frees
+its idempotency key, so a repeated request creates a new message.
 
 The command uses short transactions with pauses between them. If it is interrupted, the
 deleted records stay deleted.
 
-With --consumed, it deletes the markers of ConsumeOnce instead. Keep them for longer than
-the longest redelivery: a message that arrives after its marker was deleted is processed
-again.
+With --consumed, it deletes ConsumeOnce inbox rows instead. Keep them for longer than any
+redelivery can take: a message that arrives after its row is deleted is processed again.
 
 A dry run stops at 100,000 records or after five seconds. It then says "at least", and
 complete is false in JSON.
 
-If messages of --id or --recipient remain with their content, the exit code is 4.
+If any message selected by --id or --recipient still has its content, the exit code is 4.
 
 JSON: {purged, dry_run, complete}, and with --id or --recipient remaining as for redact.`,
 	example: "outbox purge --older-than 30d --status sent\noutbox purge --id 4711",
 	setup: func(c *call) func(ctx context.Context) error {
 		var o outbox.PurgeOptions
 		var consumed bool
-		c.age(&o.OlderThan, "older-than", "ended longer ago than this `AGE`: 7d, 36h, 1d12h")
-		c.time(&o.Before, "before", "ended before this `TIME` (RFC 3339); replaces --older-than")
+		c.age(&o.OlderThan, "older-than", "finished longer ago than this `AGE`: 7d, 36h, 1d12h")
+		c.time(&o.Before, "before", "finished before this `TIME` (RFC 3339); replaces --older-than")
 		c.statuses(
 			&o.Filter.Statuses, "status",
 			"only these `STATUS`es: sent, rejected, failed, cancelled,\n\t"+
@@ -53,7 +52,7 @@ JSON: {purged, dry_run, complete}, and with --id or --recipient remaining as for
 		c.flags.BoolVar(&o.DryRun, "dry-run", false, "count the records and delete nothing")
 		c.flags.BoolVar(
 			&consumed, "consumed", false,
-			"delete markers of ConsumeOnce; requires --older-than",
+			"delete ConsumeOnce inbox rows; requires --older-than",
 		)
 		return func(ctx context.Context) error {
 			if consumed {
@@ -73,7 +72,7 @@ func (c *call) purge(ctx context.Context, o outbox.PurgeOptions) error {
 	for _, status := range o.Filter.Statuses {
 		if status == outbox.StatusPending || status == outbox.StatusProcessing {
 			return usageError(
-				fmt.Sprintf("%s records have not ended and are never purged", status),
+				fmt.Sprintf("%s records are not finished and cannot be purged", status),
 			)
 		}
 	}

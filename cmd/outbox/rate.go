@@ -11,11 +11,11 @@ import (
 
 var rateCommand = command{
 	name: "rate",
-	does: "slow one tenant of a topic down, or list such rates",
+	does: "set or list per-tenant rate limits",
 	body: `
-For a tenant that floods a topic. All processes together start to deliver at most N of its
-messages per second, until --remove. Without flags, it lists the rates. JSON is an array of
-{topic, tenant_id, per_second, note}.`,
+Use it when a tenant floods a topic. At most N of the tenant's deliveries start per second,
+across all processes, until you pass --remove. Without flags, it lists the limits. JSON: an
+array of {topic, tenant_id, per_second, note}.`,
 	example: "outbox rate --topic email --tenant acme --per-second 5 --note \"ana: import\"\n" +
 		"outbox rate --topic email --tenant acme --remove",
 	setup: func(c *call) func(ctx context.Context) error {
@@ -24,8 +24,8 @@ messages per second, until --remove. Without flags, it lists the rates. JSON is 
 		c.text(&r.Topic, "topic", "the `TOPIC`")
 		c.text(&r.TenantID, "tenant", "the `TENANT`")
 		c.rate(&r.PerSecond, "per-second", "deliver at most `N` messages per second")
-		c.flags.BoolVar(&remove, "remove", false, "end the limit")
-		c.text(&r.Note, "note", "a `TEXT` for other operators: who and why")
+		c.flags.BoolVar(&remove, "remove", false, "remove the limit")
+		c.text(&r.Note, "note", "`TEXT` that tells other operators who and why")
 		return func(ctx context.Context) error {
 			changes := r != (outbox.TenantRate{}) || remove
 			if changes && (r.Topic == "" || r.TenantID == "" || remove == (r.PerSecond > 0)) {

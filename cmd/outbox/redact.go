@@ -13,13 +13,14 @@ var redactCommand = command{
 	name: "redact",
 	does: "delete the content of messages and keep their records",
 	body: `
-For a person who wants their data deleted. Recipient, payload, headers, error text and the
-provider's id are deleted, also in copies. The record stays as proof, with its own ids, keys
-and times. "outbox purge" also deletes the records.
+Use it for data deletion requests. It deletes the recipient, payload, headers, error text and
+provider ID, including in copies. The record is kept as evidence, with its IDs, keys and
+times. To delete the records too, use "outbox purge".
 
-Pending, rejected and failed messages are cancelled, because nothing of them is left to send.
-Those with an idempotency key end as suppressed, which keeps the key. Messages that are being
-sent remain, and the exit code is 4: run the command again when they have ended.
+Pending, rejected and failed messages are cancelled, because there is nothing left to send.
+Those with an idempotency key are marked suppressed instead, which keeps the key reserved.
+Messages in flight are skipped and the exit code is 4; run the command again when they have
+finished.
 
 JSON: {redacted, dry_run, complete, remaining: {sending, pending, ended}}.`,
 	example: "outbox redact --recipient ana@example.com --dry-run\noutbox redact --id 4711",
@@ -27,11 +28,11 @@ JSON: {redacted, dry_run, complete, remaining: {sending, pending, ended}}.`,
 		var o outbox.CancelOptions
 		f := &o.Filter
 		c.ids(&f.IDs, "id", "only these `ID`s, separated by commas; can be repeated")
-		c.text(&f.Recipient, "recipient", "only this `ADDRESS`; e-mail in any case, with any name")
+		c.text(&f.Recipient, "recipient", "only this `ADDRESS`; ignores case and display name")
 		c.text(&f.Topic, "topic", "only this `TOPIC`")
 		c.text(&f.TenantID, "tenant", "only this `TENANT`")
 		c.text(&f.OrderingKey, "ordering-key", "only this ordering `KEY`")
-		c.time(&f.EndedTo, "ended-to", "ended before this `TIME` (RFC 3339)")
+		c.time(&f.EndedTo, "ended-to", "finished before this `TIME` (RFC 3339)")
 		c.flags.BoolVar(&o.DryRun, "dry-run", false, "count the messages and change nothing")
 		return func(ctx context.Context) error { return c.redact(ctx, o) }
 	},
@@ -63,9 +64,9 @@ func (c *call) reportDeletion(db *gorm.DB, f outbox.Filter, t tally) error {
 	case err != nil:
 		t.err = fmt.Errorf("cannot tell whether messages remain: %w", err)
 	case t.dryRun && left.Total() > t.count:
-		c.note("%d more would remain, because they have not ended", left.Total()-t.count)
+		c.note("%d more would remain because they are not finished", left.Total()-t.count)
 	case t.count+left.Total() == 0:
-		c.note("no message matches that has its content")
+		c.note("no matching message still has content")
 	}
 	if err == nil && !t.dryRun {
 		t.left = &left
@@ -80,7 +81,7 @@ func whyRemaining(left outbox.Remainder) string {
 		n   int64
 		why string
 	}{
-		{left.Sending, "being sent: run the command again when they have ended"},
+		{left.Sending, "being sent: run the command again when they have finished"},
 		{left.Pending, `pending: redact them, or cancel them first with "outbox cancel"`},
 		{left.Ended, "locked, new, or blocking an ordering key: run it again, or redact them"},
 	} {

@@ -11,14 +11,14 @@ import (
 
 var redriveCommand = command{
 	name: "redrive",
-	does: "retry rejected and failed messages, and those that wait for a retry",
+	does: "retry rejected and failed messages, or those waiting for a retry",
 	body: `
-Retries the rejected and failed messages that match all filters. They become pending again
-with no attempts counted, in the order in which they ended. With --waiting or --id, it also
-retries messages that have failed and wait for their next attempt. These keep their attempts.
-Other messages do not change.
+Retries the rejected and failed messages that match all filters. They become pending with
+their attempts reset, in the order in which they died. With --waiting or --id, it also retries
+messages that are waiting for their next attempt; these keep their attempt counts. Other
+messages are not affected.
 
-Fix the cause first. Count the messages with --dry-run. Set --rate if so many messages at
+Fix the cause first. Use --dry-run to count the messages, and --rate if sending them all at
 once could overload the provider.
 
 The command uses short transactions. If it is interrupted, the completed ones stay in
@@ -36,7 +36,7 @@ JSON: {redriven, dry_run, complete}.`,
 		c.time(&f.EndedTo, "died-to", "rejected or failed before this `TIME`")
 		c.flags.BoolVar(&f.All, "all", false, "all rejected and failed messages")
 		c.flags.BoolVar(
-			&waiting, "waiting", false, "also messages that wait for their next attempt",
+			&waiting, "waiting", false, "also messages waiting for their next attempt",
 		)
 		c.number(&f.Limit, "limit", "at most `N` messages; default: no limit", math.MaxInt)
 		c.rate(&o.Rate, "rate", "make `N` messages due per second; default: all at once")
@@ -78,7 +78,8 @@ func (c *call) noteHolds(db *gorm.DB, f outbox.Filter) {
 	for _, l := range lanes {
 		if l.Reason != policy.HoldPaused && (f.Topic == "" || f.Topic == l.Topic) &&
 			(l.TenantID == "" || l.TenantID == f.TenantID) {
-			c.note("topic %s is held (%s), so its messages still wait; \"outbox resume\" ends that",
+			c.note(
+				"topic %s is held (%s), so its messages are still waiting; use \"outbox resume\"",
 				clean(l.Topic), l.Reason)
 		}
 	}
@@ -90,17 +91,17 @@ func (c *call) whyNoRedrive(db *gorm.DB, f outbox.Filter) {
 	switch {
 	case c.json:
 	case f.IDs != nil:
-		c.note("no such message has failed; \"outbox explain ID\" tells its state")
+		c.note("no such message has failed; \"outbox explain ID\" shows its state")
 	case f.Statuses == nil:
 		f.All, f.Statuses = false, []outbox.Status{outbox.StatusPending}
 		n, err := c.plugin.Redrive(db, outbox.RedriveOptions{Filter: f, DryRun: true})
 		if err == nil && n > 0 {
-			c.note("none is rejected or failed; %d wait for their next attempt, and --waiting "+
-				"retries them", n)
+			c.note("none is rejected or failed; %d are waiting for their next attempt; use "+
+				"--waiting to retry them", n)
 			return
 		}
 		fallthrough
 	default:
-		c.note("no message that has failed matches")
+		c.note("no failed message matches")
 	}
 }

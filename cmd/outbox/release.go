@@ -9,14 +9,14 @@ import (
 
 var releaseCommand = command{
 	name: "release",
-	does: "end the leases of a worker that died",
+	does: "release the leases of a crashed worker",
 	body: `
-Ends the leases of a dead worker, so that other workers can claim its messages at once.
-Otherwise they wait until the leases expire. The attempts stay counted.
+Releases a dead worker's leases so that other workers can claim its messages immediately
+instead of waiting for the leases to expire. The attempts still count.
 
 To find the OWNER, use "outbox workers" or "outbox explain ID".
 
-Make sure that the worker is dead: messages that it is still sending are sent twice.
+Make sure that the worker is dead, or the messages that it is sending will be sent twice.
 
 JSON: {released, dry_run, complete}.`,
 	example: "outbox release --owner worker-7:1:5f3a",
@@ -35,7 +35,8 @@ JSON: {released, dry_run, complete}.`,
 					})
 				}
 				if err == nil && n == 0 {
-					c.note("this owner has no lease; \"outbox release --help\" tells where it is")
+					c.note("this owner has no lease; \"outbox release --help\" explains how to " +
+						"find the owner")
 				}
 				return c.report(tally{done: "released", of: "lease", count: n, err: err})
 			})

@@ -22,8 +22,8 @@ Changes one message that is pending, rejected or failed. To send a rejected or f
 message afterwards, use "outbox redrive". Messages that are being sent or have any other
 status do not change.
 
-The message gets a new message id and a new provider key, so that providers and consumers
-do not treat it as a repeat of the old version.
+The message gets a new message ID and provider key, so that providers and consumers do not
+treat it as a duplicate of the old version.
 
 JSON: {revised, dry_run, complete}.`,
 	example: "outbox revise --id 4711 --recipient ana@example.com\n" +

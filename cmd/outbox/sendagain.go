@@ -10,14 +10,14 @@ import (
 
 var sendAgainCommand = command{
 	name: "send-again",
-	does: "send messages once more that the provider has accepted",
+	does: "resend messages that the provider already accepted",
 	body: `
-For messages that never arrived, or that had the wrong content. Each is enqueued as a copy
-with a new message id. The provider has accepted the first one, so the recipient may get
-both. "outbox explain" of the old record names the copy.
+Use it for messages that never arrived or had the wrong content. Each is enqueued as a copy
+with a new message ID. The provider already accepted the original, so the recipient may get
+both. "outbox explain" on the original shows the copy's ID.
 
-Copies, messages that have a copy and expired ones are left out, so the command can be run
-again after an interrupt. To send a copy again, select it with --id.
+Copies, messages that already have a copy, and expired messages are skipped, so the command is
+safe to rerun after an interruption. To resend a copy, select it with --id.
 
 JSON: {copied, dry_run, complete}.`,
 	example: "outbox send-again --id 4711\noutbox send-again --topic email --type invoice " +
@@ -58,10 +58,10 @@ func (c *call) sendAgain(ctx context.Context, o outbox.RedriveOptions) error {
 		})
 		switch {
 		case n > 0:
-			c.note("the provider has accepted the first ones: recipients may get both")
+			c.note("the provider already accepted the originals: recipients may get both")
 		case err == nil:
-			c.note("no sent message matches that has not expired and has no copy; " +
-				"\"outbox explain ID\" tells its state")
+			c.note("no matching message is sent, unexpired and without a copy; " +
+				"\"outbox explain ID\" shows its state")
 		}
 		return c.report(tally{
 			done: "copied", of: "message", count: n, dryRun: o.DryRun, err: err,

@@ -26,13 +26,14 @@ const (
 
 var serveCommand = command{
 	name: "serve",
-	does: "serve a dashboard for the browser",
+	does: "serve the web dashboard",
 	body: `
-It shows what the other commands print, and can redrive, cancel, purge and pause. It prints a URL
-that works once. The browser that opens it has access until the command ends, with Ctrl+C. To use
-it on another machine, forward the port: "ssh -L 8025:127.0.0.1:8025 HOST". Without --reveal, no
-page shows payloads, headers and recipients. Each change is logged to stderr. JSON is {url}.
-With several --dsn, one dashboard shows all of these databases.`,
+The dashboard shows what the other commands print, and can redrive, cancel, purge and pause.
+The command prints a single-use URL. The browser that opens it has access until you stop the
+command with Ctrl+C. To use it from another machine, forward the port: "ssh -L
+8025:127.0.0.1:8025 HOST". Without --reveal, no page shows payloads, headers or recipients.
+Each change is logged to stderr. With several --dsn flags, one dashboard shows all the
+databases. JSON: {url}.`,
 	example: "outbox serve --read-only",
 	joint:   true,
 	setup: func(c *call) func(ctx context.Context) error {

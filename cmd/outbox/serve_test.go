@@ -75,7 +75,7 @@ func TestServe(t *testing.T) {
 		require.Contains(r, body, "email")
 		status, body = s.get(stranger, s.url)
 		require.Equal(r, http.StatusForbidden, status)
-		require.Contains(r, body, "It works once")
+		require.Contains(r, body, "It works only once")
 
 		require.NoError(r, s.process.Process.Signal(syscall.SIGINT))
 		require.NoError(r, s.process.Wait(), "exit code after an interrupt")

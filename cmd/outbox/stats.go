@@ -20,23 +20,23 @@ var statsCommand = command{
   DUE            pending and due now
   SCHEDULED      pending and due later: delayed messages and retries
   PROCESSING     claimed by a worker
-  LEASE EXPIRED  claimed by a worker that died; another worker will claim them
+  LEASE EXPIRED  claimed by a worker that crashed; another worker will claim them
   RECENT         enqueued in the last hour, with any status
   RECENT SENT    enqueued in the last hour and already sent
-  REJECTED       refused permanently, and not yet redriven or purged
+  REJECTED       failed permanently, and not yet redriven or purged
   FAILED         no attempts left, and not yet redriven or purged
-  BLOCKED KEYS   ordering keys that wait for a dead message: outbox list --blocking. Their messages
+  BLOCKED KEYS   ordering keys blocked by a dead message: outbox list --blocking. Their messages
                  are neither due nor scheduled
   OLDEST DUE     time since the oldest due message became due: alert on this value
-  FAILING        messages that wait for a retry, the time since the first of them was due, and
+  FAILING        messages waiting for a retry, the time since the oldest was first due, and
                  the most frequent cause: alert on this time, too; see "outbox failures"
   HELD           why nothing is delivered: paused, rate_limited, breaker_open or refused; "partly"
                  if only tenants or types are held; see "outbox lanes"
   BOUNCED        enqueued in the last hour and reported as bounced: outbox list --report bounced
 
-If OLDEST DUE of a topic grows, no processor serves the topic, or its processors are too
-slow. If that of FAILING grows, its provider refuses messages. Counting stops at 100,000 records:
-a count with a + may be higher.
+If a topic's OLDEST DUE grows, no processor serves the topic or its processors are too slow.
+If the FAILING time grows, its provider is failing. Counting stops at 100,000 records, so a
+count with a + may be higher.
 
 JSON: an array of {topic, due, scheduled, retrying, processing, lease_expired, recent,
 recent_sent, rejected, failed, blocked, blocked_keys, oldest_due_seconds, failing,
@@ -46,12 +46,12 @@ last_served_at}.
 
 --check is for monitoring. It exits with 4 if a topic that is not paused has no processor, a
 message due for 5 minutes, one failing for 15 minutes, or a blocked ordering key. It exits with
-1 if a database does not answer. JSON: an array of the problems as strings.
+1 if a database does not respond. JSON: an array of the problems as strings.
 
 With --topic, it also shows the tenants that enqueued most of the topic's newest messages.
-JSON: {stats, messages, since, tenants}. stats is an array as above. tenants is an array of
-{tenant_id, messages, waiting}, counted among the newest messages, whose number and first time
-are messages and since.`,
+JSON: {stats, messages, since, tenants}. stats is an array as above, and tenants is an array
+of {tenant_id, messages, waiting}. messages is the number of messages counted, and since is
+when the oldest of them was enqueued.`,
 	example: "outbox stats --topic email\noutbox stats --check",
 	setup: func(c *call) func(ctx context.Context) error {
 		var topic string
@@ -143,7 +143,7 @@ func problemOf(t outbox.TopicStats) string {
 	case t.OldestDue > 5*time.Minute:
 		return "a message has been due for " + t.OldestDue.Round(time.Second).String()
 	case t.BlockedKeys > 0:
-		return fmt.Sprintf("ordering keys wait for a dead message: %d", t.BlockedKeys)
+		return fmt.Sprintf("ordering keys blocked by a dead message: %d", t.BlockedKeys)
 	}
 	return ""
 }

@@ -71,15 +71,15 @@ func TestUsage(t *testing.T) {
 		"stats --table a --table b":              "--table is given twice",
 		"stats --dsn=":                           "--dsn is empty",
 		"list --topic= --type= --key=":           "--topic is empty; --type is empty; --key is empty",
-		"list --id 1,x":                          "--id must be record ids",
-		"list --id 0":                            "--id must be record ids",
+		"list --id 1,x":                          "--id must be record IDs",
+		"list --id 0":                            "--id must be record IDs",
 		"list --limit 0":                         "--limit must be a whole number from 1 to 1000",
 		"list --limit 1001":                      "--limit must be",
 		"list --after -1":                        "--after must be",
 		"list --ended-to yesterday":              "--ended-to must be a time like",
 		"list --all --topic email":               "--all selects every record",
-		"explain":                                "no record ids",
-		"explain 1 two":                          "must be record ids",
+		"explain":                                "no record IDs",
+		"explain 1 two":                          "must be record IDs",
 		"redrive":                                "--all",
 		"redrive --limit 5 --rate 3":             "no filter is set",
 		"redrive --all --topic email":            "--all selects every record",
@@ -91,10 +91,10 @@ func TestUsage(t *testing.T) {
 		"purge":                                  "set either --older-than or --before",
 		"purge --topic email":                    "set either --older-than or --before",
 		"purge --older-than 7d --before 2026-01-01T00:00:00Z": "set either",
-		"purge --older-than 7":                                "--older-than must be a length of time",
-		"purge --older-than 0d":                               "--older-than must be a length of time",
-		"purge --older-than 7d --status pending":              "have not ended",
-		"purge --older-than 7d --status sent,processing":      "have not ended",
+		"purge --older-than 7":                                "--older-than must be a duration",
+		"purge --older-than 0d":                               "--older-than must be a duration",
+		"purge --older-than 7d --status pending":              "are not finished",
+		"purge --older-than 7d --status sent,processing":      "are not finished",
 		"purge --consumed":                                    "--consumed requires --older-than",
 		"purge --consumed --older-than 7d --status sent":      "allows no other filter or option",
 		"purge --consumed --older-than 7d --dry-run":          "allows no other filter or option",
@@ -103,7 +103,7 @@ func TestUsage(t *testing.T) {
 		"cancel --all --key k":                                "--all selects every record",
 		"pause":                                               "--topic is required",
 		"resume --tenant acme":                                "--topic is required",
-		"pause --topic email --for 30":                        "--for must be a length of time",
+		"pause --topic email --for 30":                        "--for must be a duration",
 		"release":                                             "--owner is required",
 		"release --owner=":                                    "--owner is empty",
 		"cancel --all --limit 0":                              "--limit must be",
@@ -188,7 +188,7 @@ func TestSource(t *testing.T) {
 	}
 	got := invoke(t.Context(), "", "stats")
 	require.Equal(t, exitUsage, got.code)
-	require.Contains(t, got.stderr, "give --dsn or set DATABASE_URL")
+	require.Contains(t, got.stderr, "pass --dsn or set DATABASE_URL")
 }
 
 func TestIDsAsPeopleCopyThem(t *testing.T) {
@@ -244,7 +244,7 @@ func TestSilentServer(t *testing.T) {
 	defer func() { connectTimeout = usual }()
 	got := invoke(t.Context(), "mysql://app@"+server.Addr().String()+"/shop", "stats")
 	require.Equal(t, exitFailed, got.code)
-	require.Contains(t, got.stderr, "the server does not answer: check the host and port")
+	require.Contains(t, got.stderr, "the server is not responding: check the host and port")
 }
 
 // TestNoFileIsMade checks that a mistyped file name does not create an empty database.

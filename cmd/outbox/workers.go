@@ -18,10 +18,10 @@ STATE is one of:
   stopped    it has shut down
   dead       it has missed three heartbeats: it was killed, or cannot reach the database
   scheduled  a scheduler runs it; LAST SEEN is its last run
-  unlisted   it holds leases but sends no heartbeats: it is of an earlier release, or lacks
-             privileges on the table of workers
+  unlisted   it holds leases but sends no heartbeats: it runs an earlier release, or lacks
+             privileges on the workers table
 
-Nothing takes over the leases of a dead worker before they expire; see "outbox release".
+A dead worker keeps its leases until they expire or you run "outbox release".
 
 JSON: an array of {owner, topics, version, state, started_at, last_seen_at, leases}.`,
 	example: "outbox workers",

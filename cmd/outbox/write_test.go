@@ -65,12 +65,12 @@ func TestRedriveWaiting(t *testing.T) {
 		r.change(values{"attempts": 3, "due_at": later, "updated_at": longAgo}, ids[0], ids[1])
 		got := r.exits(exitOK, "redrive", "--all")
 		require.Equal(r, "0 records redriven\n", got.stdout)
-		require.Contains(r, got.stderr, "2 wait for their next attempt")
+		require.Contains(r, got.stderr, "2 are waiting for their next attempt")
 		require.Equal(r, "1 record redriven\n", r.ok("redrive", "--id", fmt.Sprint(ids[0])))
 		got = r.exits(exitOK, "redrive", "--id", fmt.Sprint(ids[3]))
 		require.Contains(r, got.stderr, "outbox explain")
 		require.Equal(r, "1 record redriven\n", r.ok("redrive", "--all", "--waiting"))
-		require.Contains(r, r.exits(exitOK, "redrive", "--all").stderr, "no message that has failed matches")
+		require.Contains(r, r.exits(exitOK, "redrive", "--all").stderr, "no failed message matches")
 	})
 }
 
@@ -84,7 +84,7 @@ func TestSendAgain(t *testing.T) {
 		got := r.exits(exitOK, "send-again", "--id", fmt.Sprint(ids[0]))
 		require.Equal(r, "1 message copied\n", got.stdout)
 		require.Contains(r, got.stderr, "recipients may get both")
-		require.Contains(r, r.exits(exitOK, "send-again", "--id", fmt.Sprint(ids[0])).stderr, "has no copy")
+		require.Contains(r, r.exits(exitOK, "send-again", "--id", fmt.Sprint(ids[0])).stderr, "without a copy")
 		require.Equal(r, "1 message copied\n", r.ok("send-again", "--sent-to", "2021-01-01T00:00:00Z"))
 		require.Equal(r, map[string]int{"sent": 2, "pending": 3}, r.statuses())
 	})
@@ -116,7 +116,7 @@ func TestDeletePerson(t *testing.T) {
 		require.Equal(r, "0 records purged\n", got.stdout)
 		require.Contains(r, got.stderr, "1 pending")
 		for _, args := range [][]string{{"purge", "--id=99"}, {"purge", "--id=99", "--dry-run"}, {"redact", "--id=99"}} {
-			require.Contains(r, r.exits(exitOK, args...).stderr, "no message matches")
+			require.Contains(r, r.exits(exitOK, args...).stderr, "no matching message")
 		}
 		require.EqualValues(r, 3, r.count())
 	})

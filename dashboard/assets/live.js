@@ -102,7 +102,7 @@ function start(button, updated) {
       wait = Math.min(wait * 2, 60000);
       if (!updated.hasAttribute('role')) {
         updated.setAttribute('role', 'alert'); // read aloud once
-        updated.textContent = 'No answer since ' + clock.format(new Date());
+        updated.textContent = 'No response since ' + clock.format(new Date());
       }
     }
     plan();

@@ -59,11 +59,11 @@ func Describe(s *store.Store, db *gorm.DB, table string, r Record, now time.Time
 func behind(first int64, blocks bool) string {
 	if blocks {
 		return fmt.Sprintf(
-			"waits for record %d of its ordering key, which is dead; redrive or cancel it",
+			"is blocked by dead record %d with the same ordering key; redrive or cancel it",
 			first,
 		)
 	}
-	return fmt.Sprintf("waits for record %d of its ordering key, which has not ended", first)
+	return fmt.Sprintf("is waiting for unfinished record %d with the same ordering key", first)
 }
 
 // remedy names the commands that help with a dead record. The functions have the same names.
@@ -98,7 +98,7 @@ func whyUnclaimed(s store.Service, due time.Duration, now time.Time) string {
 	case due < behindAfter:
 		return ""
 	case s.Alive || now.Sub(s.LastServed) < behindAfter:
-		return "; processors serve its topic, so they may be behind"
+		return "; processors are serving its topic but may be behind"
 	case s.LastServed.IsZero():
 		return "; no recent attempt on its topic is recorded"
 	default:
@@ -134,9 +134,9 @@ func explainHold(s *store.Store, db *gorm.DB, r Record) (string, error) {
 // holds describes each reason for a hold.
 var holds = map[policy.HoldReason]string{
 	policy.HoldPaused:      "paused",
-	policy.HoldRateLimited: "held because the provider asked for a wait",
-	policy.HoldBreakerOpen: "held because the provider fails",
-	"refused":              "held by a worker of an earlier version after a streak of refusals",
+	policy.HoldRateLimited: "held because the provider is throttling requests",
+	policy.HoldBreakerOpen: "held because the provider is failing",
+	"refused":              "held by an older worker after a streak of rejections",
 }
 
 func note(text string) string {

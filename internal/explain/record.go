@@ -93,12 +93,12 @@ func (r Record) reasonPending(now time.Time) string {
 	case r.ExpiresAt != nil && r.DueAt.After(*r.ExpiresAt):
 		return "will not be sent, because it expires at " + at(r.ExpiresAt) + r.lastError()
 	case r.DueAt.After(now) && r.Attempts > 0:
-		return fmt.Sprintf("waits for attempt %d of %d at %s%s%s",
+		return fmt.Sprintf("is waiting for attempt %d of %d at %s%s%s",
 			r.Attempts+1, r.MaxAttempts, due, r.failing(), r.lastError())
 	case r.DueAt.After(now):
 		return "is not due until " + due + r.lastError()
 	default:
-		return fmt.Sprintf("has been due since %s and waits for a processor to claim it%s",
+		return fmt.Sprintf("has been due since %s and is waiting for a processor to claim it%s",
 			due, r.lastError())
 	}
 }
@@ -171,7 +171,7 @@ func (r Record) lastError() string {
 	case r.LastErrorText != nil:
 		last += fmt.Sprintf(" (%q)", *r.LastErrorText)
 	case code == "" && *r.LastErrorCategory == string(policy.CategoryUnknown):
-		last += " (an error without a code; set ProcessorConfig.ErrorText to store error texts)"
+		last += " (an error without a code; set ProcessorConfig.ErrorText to store error messages)"
 	}
 	return last
 }
@@ -202,7 +202,7 @@ func (r Record) explainHistory() string {
 		case policy.StatusSent:
 		case policy.StatusProcessing:
 			fmt.Fprintf(
-				&text, " Attempt %d by %s never reported an outcome; its lease had run out at %s.",
+				&text, " Attempt %d by %s never reported an outcome; its lease had expired by %s.",
 				a.Attempt, a.Owner, at(&a.At),
 			)
 		default:

@@ -188,8 +188,8 @@ func (s *Store) insertPlain(
 		return err
 	}, s.sql[insertSQL], args...)
 	if err == nil && len(ids) != len(rows) {
-		err = fmt.Errorf("%d of %d messages were written; does a trigger or a "+
-			"rule keep the others out?",
+		err = fmt.Errorf(
+			"%d of %d messages were written; a trigger or rule may be discarding the rest",
 			len(ids), len(rows))
 	}
 	if err != nil {

@@ -56,16 +56,16 @@ func checkMySQL(settings map[string]string) error {
 			"; it must be MySQL 8.0.20 or MariaDB 10.6, or later")
 	case charset != "utf8mb4":
 		return SettingError("the connection's character set is " + charset +
-			", which cannot hold every text; set charset=utf8mb4 in the DSN")
+			", which cannot store all of Unicode; set charset=utf8mb4 in the DSN")
 	case settings["autocommit"] == "OFF":
-		return SettingError("autocommit is off; take autocommit out of the DSN")
+		return SettingError("autocommit is off; remove autocommit from the DSN")
 	case settings["sql_safe_updates"] == "ON":
-		return SettingError("sql_safe_updates is on, which refuses updates by a join; set it to 0")
+		return SettingError("sql_safe_updates is on, which rejects joined updates; set it to 0")
 	case unsuitableMode(settings["sql_mode"]) != "":
 		return SettingError("sql_mode has " + unsuitableMode(settings["sql_mode"]) +
-			", which changes the meaning of statements; take it out")
+			", which changes the meaning of statements; remove it")
 	case settings["log_bin"] == "ON" && settings["binlog_format"] == "STATEMENT":
-		return SettingError("the server's binlog_format is STATEMENT, which refuses READ " +
+		return SettingError("the server's binlog_format is STATEMENT, which does not allow READ " +
 			"COMMITTED transactions; set it to ROW or MIXED")
 	}
 	return nil
@@ -95,8 +95,8 @@ func olderVersion(version, than string) bool {
 	return false
 }
 
-var errMigrateInTransaction = errors.New("MySQL commits a transaction at every change of the " +
-	"schema; pass a *gorm.DB that is not in a transaction")
+var errMigrateInTransaction = errors.New(
+	"MySQL commits implicitly on every schema change; pass a *gorm.DB that is not in a transaction")
 
 // mysqlMigrationWait is how many seconds a migration waits for another one.
 const mysqlMigrationWait = 600

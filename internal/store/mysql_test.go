@@ -89,7 +89,7 @@ func TestCheckMySQL(t *testing.T) {
 		{"version", "5.7.44-log", "version 5.7.44"},
 		{"version", "10.5.28-MariaDB", "MariaDB 10.6"},
 		{"character_set_client", "utf8mb3", "charset=utf8mb4"},
-		{"autocommit", "OFF", "take autocommit out"},
+		{"autocommit", "OFF", "remove autocommit"},
 		{"log_bin", "ON", "ROW or MIXED"},
 	} {
 		settings := map[string]string{tt.name: tt.value}

@@ -114,7 +114,7 @@ func TestAFaultOfTheAccountIsLoggedOncePerTopicAndMinute(t *testing.T) {
 			}
 		})
 		text := strings.Join(lines(), "\n")
-		require.Equal(t, 1, strings.Count(text, "credentials are missing or wrong"))
-		require.Equal(t, 10, strings.Count(text, "will be retried"))
+		require.Equal(t, 1, strings.Count(text, "credentials are missing or invalid"))
+		require.Equal(t, 10, strings.Count(text, "will retry"))
 	})
 }

@@ -16,18 +16,18 @@ func (cfg *Config) logReclaimed(topic string, claims []*claim) {
 	}
 	for owner, messages := range left {
 		cfg.Logger.Warn(
-			"outbox: leases expired, their worker died or was too slow; delivering again",
+			"outbox: leases expired because a worker crashed or was too slow; redelivering",
 			"table", cfg.Table, "topic", topic, "owner", owner, "messages", messages)
 	}
 }
 
 func (cfg *Config) logClosed(f *claim) {
-	why := "it has no attempt left"
+	why := "no attempts left"
 	switch {
 	case f.Closed == policy.StatusExpired:
 		why = "its ExpiresAt has passed"
 	case f.Reclaimed && f.atMostOnce:
-		why = "its worker never reported back, and it must not be delivered twice"
+		why = "its worker never reported an outcome, and the topic is at-most-once"
 	}
 	cfg.Logger.Error("outbox: message "+string(f.Closed)+": "+why, "table", cfg.Table, "id", f.ID,
 		"topic", f.Topic, "type", f.Type, "attempts", f.Attempt)

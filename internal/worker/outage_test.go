@@ -30,7 +30,7 @@ func TestOutageIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 	require.Len(t, got, 1, "one line, however many statements fail")
 	require.Contains(
 		t, got[0],
-		`level=ERROR msg="outbox: database failing, will keep trying" table=outbox statement=claim error=57P03`,
+		`level=ERROR msg="outbox: database failing; will keep retrying" table=outbox statement=claim error=57P03`,
 	)
 
 	o.logged = o.logged.Add(-outageLogEvery)
@@ -46,7 +46,7 @@ func TestOutageIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 	o.succeed()
 	got = lines()
 	require.Len(t, got, 1)
-	require.Contains(t, got[0], `level=INFO msg="outbox: database working again" table=outbox lasted=`)
+	require.Contains(t, got[0], `level=INFO msg="outbox: database recovered" table=outbox lasted=`)
 	require.Contains(t, got[0], `failed=101`)
 }
 

@@ -130,13 +130,13 @@ func TestRunWaitsLongerAndLongerForADatabaseThatIsAway(t *testing.T) {
 		elapse(30 * time.Second)
 		require.InDelta(t, 33, f.questions(), 3, "a second apart, after the first few")
 		require.Len(t, lines(), 1, "an outage is logged when it begins")
-		require.Contains(t, lines()[0], "outbox: database failing, will keep trying")
+		require.Contains(t, lines()[0], "outbox: database failing; will keep retrying")
 
 		away.Store(false)
 		elapse(time.Second)
 		require.Equal(t, 1, f.count(policy.StatusSent))
 		require.Len(t, lines(), 2)
-		require.Contains(t, lines()[1], "outbox: database working again")
+		require.Contains(t, lines()[1], "outbox: database recovered")
 	})
 }
 

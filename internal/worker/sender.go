@@ -27,12 +27,13 @@ func (s *sender) report(ctx context.Context, o outcome, v Verdict, took time.Dur
 		s.shared.notify(ctx, o.event(EventAttempted))
 	}
 	if (v.Category.Account() || v.spared) && s.accounts.due(c.Topic) {
-		text := "outbox: the provider refuses the account, messages of the topic wait"
+		text := "outbox: the provider refused the account; the topic's messages are waiting"
 		switch {
 		case v.spared:
-			text = "outbox: many messages refused for the same reason, check the account and sender"
+			text = "outbox: many messages rejected for the same reason; check the account and " +
+				"sender"
 		case v.Category == policy.CategoryCredentials: // nobody may have been asked
-			text = "outbox: credentials are missing or wrong, messages of the topic wait"
+			text = "outbox: credentials are missing or invalid; the topic's messages are waiting"
 		}
 		s.shared.cfg.Logger.ErrorContext(ctx, text,
 			"table", s.shared.cfg.Table, "topic", c.Topic, "category", string(v.Category),
@@ -60,7 +61,7 @@ func logLine(status policy.Status) (slog.Level, string) {
 	case policy.StatusSent:
 		return slog.LevelDebug, "outbox: message sent"
 	case policy.StatusPending:
-		return slog.LevelWarn, "outbox: delivery failed, will be retried"
+		return slog.LevelWarn, "outbox: delivery failed; will retry"
 	default:
 		return slog.LevelError, "outbox: message " + string(status)
 	}

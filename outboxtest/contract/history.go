@@ -149,7 +149,7 @@ func checkExplainHistory(t *testing.T, db *gorm.DB) {
 	change(t, db, dueNow)
 	once(t, db, cfg)
 	text := explain(t, db, id)
-	require.Contains(t, text, "on attempt 3. Attempt 1 by some worker never reported an outcome; its lease had run out at 20")
+	require.Contains(t, text, "on attempt 3. Attempt 1 by some worker never reported an outcome; its lease had expired by 20")
 	require.Regexp(t, `Attempt 2 by contract failed at \S+ with network/502\.$`, text)
 }
 

@@ -75,7 +75,7 @@ func checkHoldOver(t *testing.T, db *gorm.DB) {
 	held(true)
 	outboxtest.Elapse(t, db, 5*time.Minute)
 	held(false)
-	require.Contains(t, explain(t, db, id), "waits for a processor to claim it;")
+	require.Contains(t, explain(t, db, id), "is waiting for a processor to claim it;")
 	require.Len(t, heldLanes(t, db), 1, "the next message is a probe all the same")
 }
 

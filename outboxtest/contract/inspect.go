@@ -231,7 +231,7 @@ func checkListHides(t *testing.T, db *gorm.DB) {
 func checkExplain(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	id := enqueue(t, db, mail("one"))[0].ID
-	require.Contains(t, explain(t, db, id), "waits for a processor")
+	require.Contains(t, explain(t, db, id), "is waiting for a processor")
 	for _, tt := range []struct {
 		change values
 		want   string
@@ -239,10 +239,10 @@ func checkExplain(t *testing.T, db *gorm.DB) {
 		{values{"due_at": time.Date(2200, 1, 2, 3, 4, 5, 0, time.UTC)}, "is not due until 2200-01-02T03:04:05Z"},
 		{
 			values{"attempts": 2, "last_error_category": "network", "last_error_code": "timeout"},
-			"waits for attempt 3 of 16 at 2200-01-02T03:04:05Z; last error: network/timeout",
+			"is waiting for attempt 3 of 16 at 2200-01-02T03:04:05Z; last error: network/timeout",
 		},
 		{values{"expires_at": longAgo}, "expired at 2020-01-01T00:00:00Z and will not be sent"},
-		{values{"expires_at": nil}, "waits for attempt 3"},
+		{values{"expires_at": nil}, "is waiting for attempt 3"},
 		{leased(3, "due_at"), "is being delivered, attempt 3 of 16: leased by some worker until 2200-01-02T03:04:05Z"},
 		{leased(3, "created_at"), "was claimed by some worker, whose lease expired at "},
 		{values{"status": "sent", "sent_at": longAgo}, "was sent at 2020-01-01T00:00:00Z, on attempt 3"},
@@ -276,8 +276,8 @@ func checkExplainUnserved(t *testing.T, db *gorm.DB) {
 	require.Contains(t, explain(t, db, sms), "if this persists, no running processor has a transport")
 	reject(t, db, policy.Failure{Category: policy.CategoryRejected}, "another topic")
 	other := enqueue(t, db, mail("served"))[0].ID
-	require.Contains(t, explain(t, db, other), "waits for a processor to claim it.")
+	require.Contains(t, explain(t, db, other), "is waiting for a processor to claim it.")
 	change(t, db, values{"due_at": longAgo}, other, sms)
-	require.Contains(t, explain(t, db, other), "they may be behind")
+	require.Contains(t, explain(t, db, other), "but may be behind")
 	require.Contains(t, explain(t, db, sms), "no processor has served this topic;")
 }

@@ -138,7 +138,7 @@ func checkOrderRetry(t *testing.T, db *gorm.DB) {
 	require.ElementsMatch(t, []string{"a1", "b1", "b2"}, kinds(rec.Deliveries()))
 	behind := record(t, db, receipts[2].ID)
 	require.Zero(t, behind.Attempts, "a message that waits behind another is not charged")
-	first := fmt.Sprintf("waits for record %d of its ordering key, which has not ended", receipts[0].ID)
+	first := fmt.Sprintf("is waiting for unfinished record %d with the same ordering key", receipts[0].ID)
 	require.Contains(t, explain(t, db, behind.ID), first)
 	requireSound(t, behind)
 
@@ -209,7 +209,7 @@ func blocked(t *testing.T, db *gorm.DB) (rec *outboxtest.Recorder, receipts []ou
 	require.NoError(t, err)
 	require.Zero(t, n, "a message that blocks its key is kept")
 	require.Contains(t, explain(t, db, receipts[0].ID), "it blocks its ordering key until it is redriven or cancelled")
-	first := fmt.Sprintf("waits for record %d of its ordering key, which is dead", receipts[0].ID)
+	first := fmt.Sprintf("is blocked by dead record %d with the same ordering key", receipts[0].ID)
 	require.Contains(t, explain(t, db, receipts[1].ID), first)
 	listed, err := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{BlocksKey: true}})
 	require.NoError(t, err)

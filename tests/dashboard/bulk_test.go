@@ -49,7 +49,7 @@ func TestStop(t *testing.T) {
 	page := chromium.Open(t)
 	page.Visit(serve(t, r.DB, dashboard.Options{}) + "failures")
 	page.ClickIn("network", "Redrive")
-	page.Fill("Speed", "83.334") // over a minute
+	page.Fill("Rate", "83.334") // over a minute
 	page.Fill("Type 5000", "5000")
 
 	r.Exec(`CREATE FUNCTION wait() RETURNS trigger LANGUAGE plpgsql AS

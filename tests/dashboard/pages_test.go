@@ -76,7 +76,7 @@ func TestC220_EveryPageIsAccessible(t *testing.T) {
 	page.Refused(http.StatusBadRequest, func() { page.Visit(home + "messages?id=x&topic=email") })
 	page.CheckAccessibility()
 	page.Visit(home + "search")
-	page.Fill("Id, key", secret)
+	page.Fill("ID, key", secret)
 	page.Click("Search")
 	page.CheckAccessibility()
 	page.Resize(320, 640)

@@ -79,7 +79,7 @@ func TestC171_ADSNThatCannotWorkIsRefused(t *testing.T) { onBoth(t, aDSNThatCann
 func aDSNThatCannotWorkIsRefused(t *testing.T, database newDatabase) {
 	unsuitable := map[string]func(*driver.Config){
 		"set charset=utf8mb4 in the DSN": param("charset", "utf8"),
-		"take autocommit out of the DSN": param("autocommit", "0"),
+		"remove autocommit from the DSN": param("autocommit", "0"),
 		"sql_safe_updates is on":         param("sql_safe_updates", "1"),
 	}
 	if isMariaDB(t, open(t, database(t), nil)) { // MySQL has no such modes

@@ -40,7 +40,7 @@ func TestC92_RefusedCredentialsKillNoMessage(t *testing.T) {
 				) == messages
 			})
 			require.Equal(
-				t, 1, strings.Count(log.String(), "messages of the topic wait"), "one line for the topic",
+				t, 1, strings.Count(log.String(), "the topic's messages are waiting"), "one line for the topic",
 			)
 			require.Contains(t, log.String(), "topic=orders category="+string(category)+" code=401")
 			var seconds int

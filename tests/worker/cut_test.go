@@ -141,7 +141,7 @@ func TestC80_AnOutageIsLoggedOnce(t *testing.T) {
 		Failed int
 	}
 	require.NoError(t, json.Unmarshal([]byte(strings.Split(log.String(), "\n")[started+1]), &last))
-	require.Equal(t, "outbox: database working again", last.Msg)
+	require.Equal(t, "outbox: database recovered", last.Msg)
 	require.Less(t, last.Failed, 12, "its waits grow to a second")
 }
 

@@ -100,7 +100,7 @@ func TestAFleetServesTheOthersWhileADatabaseIsAway(t *testing.T) {
 		require.NoError(t, <-ended)
 	})
 	require.EqualValues(t, 1, opens.Load(), "one Open at a time for each database")
-	require.Contains(t, log, "cannot be listed")
+	require.Contains(t, log, "cannot list databases")
 	require.Contains(t, log, "call db.Use")
 	require.NotContains(t, log, "secret")
 }

@@ -46,7 +46,7 @@ func TestFailuresAreLoggedByDefault(t *testing.T) {
 		})
 	}
 	down := errors.New("down")
-	require.Contains(t, round(nil, down), `level=WARN msg="outbox: delivery failed, will be retried"`)
+	require.Contains(t, round(nil, down), `level=WARN msg="outbox: delivery failed; will retry"`)
 	require.Empty(t, round(nil, nil), "it says nothing of successes")
 	require.Empty(t, round(slog.New(slog.DiscardHandler), down))
 }

@@ -36,7 +36,7 @@ func TestC140_RetriesThatEndSoonAreAWarning(t *testing.T) {
 		{
 			name: "few attempts", plugin: outbox.Plugin{MaxAttempts: 3},
 			cfg:  outbox.ProcessorConfig{Transports: map[string]outbox.Transport{"email": transport}},
-			want: []string{"(email after 1m30s)", "MaxAttempts of the Plugin, now 3"},
+			want: []string{"(email after 1m30s)", "Plugin.MaxAttempts, now 3"},
 		},
 		{
 			name: "the backoff of one topic",

@@ -20,11 +20,11 @@ const maxAddress = 254
 // Problems of an address. The texts do not quote the address, because it is private.
 var (
 	errAddress = errors.New("not a mailbox")
-	errControl = errors.New("holds a line break or another control character")
+	errControl = errors.New("contains a line break or another control character")
 	errQuoted  = errors.New(
 		"an address with quotes, spaces or brackets before the @ is not supported",
 	)
-	errLong = errors.New("longer than an address may be")
+	errLong = errors.New("too long for an address")
 )
 
 // parseAddress parses one mailbox, with or without a name. It refuses addresses that need quotes.

@@ -33,7 +33,7 @@ func checkBatch(t *testing.T, c Case) {
 	p.Fail()
 	for i, r := range sendBatch(t, b, batchOf(c, 2*together)) {
 		if r.Err == nil {
-			t.Errorf("the provider fails, but message %d counts as sent", i)
+			t.Errorf("the provider is failing, but message %d counts as sent", i)
 		}
 	}
 	p.Accept()

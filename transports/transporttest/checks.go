@@ -87,7 +87,7 @@ func failure(t *testing.T, err error, class policy.Class) policy.Failure {
 	case err == nil:
 		t.Fatal("the provider does not accept, but Send returned no error")
 	case !ok:
-		t.Fatalf("the error holds no policy.Failure: %v", err)
+		t.Fatalf("the error contains no policy.Failure: %v", err)
 	case policy.Classify(err) != class:
 		t.Errorf("%v is %s, must be %s", err, policy.Classify(err), class)
 	case f.Category == "" || f.Code == "":

@@ -81,7 +81,7 @@ func (r refusal) failure(status int, header http.Header, m Message, now time.Tim
 	f := &policy.Failure{
 		Category: found.category, Class: found.class, Code: r.named(status), RetryAfter: found.wait,
 		RetryAlone: found.alone,
-		Err:        fmt.Errorf("whatsapp: the provider answered with HTTP status %d", status),
+		Err:        fmt.Errorf("whatsapp: the provider responded with HTTP status %d", status),
 	}
 	if f.Category.Account() || f.Category == policy.CategoryRateLimited {
 		f.Scope = policy.ScopeTenant // each tenant has an account of its own

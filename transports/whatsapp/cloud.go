@@ -104,7 +104,7 @@ func (c cloud) exchange(
 	if err != nil { // unexpected: credentials and message are already validated
 		return nil, &policy.Failure{
 			Category: policy.CategoryRejected, Code: "request",
-			Err: errors.New("whatsapp: the request cannot be made"),
+			Err: errors.New("whatsapp: cannot build the request"),
 		}
 	}
 	response, err := c.Client.Do(request)
@@ -173,7 +173,7 @@ func noAnswer(ctx context.Context, err error, unknown bool) error {
 	case unknown:
 		f.Code = "no_answer"
 	}
-	f.Err = errors.New("whatsapp: no answer")
+	f.Err = errors.New("whatsapp: no response")
 	var reach *net.OpError
 	if !unknown && errors.As(err, &reach) {
 		f.Err = reach

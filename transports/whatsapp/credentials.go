@@ -56,7 +56,8 @@ func (c Credentials) Validate() error {
 		problems = append(
 			problems,
 			fmt.Sprintf(
-				"Token is empty, longer than %d bytes, or has a character that no header carries",
+				"Token is empty, longer than %d bytes, or contains a character that is not "+
+					"allowed in a header",
 				maxToken,
 			),
 		)

@@ -122,7 +122,7 @@ func ExampleStatusHandler() {
 	}
 	http.Handle("/webhooks/whatsapp", handler)
 	// Output:
-	// outbox: invalid: whatsapp: DB is nil; Secrets is empty, or one of them is
+	// outbox: invalid: whatsapp: DB is nil; Secrets is empty or contains an empty secret
 }
 
 // A message in which a named parameter and a button vary. Marshalled, it is the provider's request.

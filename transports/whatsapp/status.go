@@ -66,7 +66,7 @@ func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 		problems = append(problems, "DB is nil")
 	}
 	if len(cfg.Secrets) == 0 || slices.Contains(cfg.Secrets, "") {
-		problems = append(problems, "Secrets is empty, or one of them is")
+		problems = append(problems, "Secrets is empty or contains an empty secret")
 	}
 	if err := invalid(problems); err != nil {
 		return nil, err

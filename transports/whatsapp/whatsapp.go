@@ -60,7 +60,7 @@ func New(cfg Config) (outbox.Transport, error) {
 		missing = append(missing, "Params is nil")
 	}
 	if f, ok := cfg.Sender.(SenderFunc); cfg.Sender == nil || ok && f == nil {
-		missing = append(missing, "Sender is nil; Cloud makes one")
+		missing = append(missing, "Sender is nil; create one with Cloud")
 	}
 	if err := invalid(missing); err != nil {
 		return nil, err

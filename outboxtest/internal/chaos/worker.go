@@ -45,7 +45,7 @@ const (
 
 // Causes of repeated deliveries.
 const (
-	causeReply   = "the reply of the provider was lost"
+	causeReply   = "the provider's response was lost"
 	causeKilled  = "the worker was killed before it recorded the result"
 	causeExpired = "the lease expired before the result was recorded"
 	causeTimeout = "the transport took longer than the Timeout"
@@ -54,7 +54,7 @@ const (
 
 var (
 	errStatement = fmt.Errorf("connection lost: %w", driver.ErrBadConn)
-	errReply     = errors.New("the reply of the provider was lost")
+	errReply     = errors.New("the provider's response was lost")
 )
 
 // killed is the error of a statement after its worker was killed. The worker does not repeat a
@@ -121,7 +121,7 @@ func (w *worker) statement(_ string, _ []any, run func() error) error {
 		if err := run(); err != nil {
 			return err
 		}
-		w.run.count("statements ran, and their reply was lost")
+		w.run.count("statements ran, and their response was lost")
 		return errStatement
 	}
 	return run()
@@ -164,7 +164,7 @@ func (w *worker) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	}
 	switch planned {
 	case loseReply:
-		w.run.count("replies of the provider lost")
+		w.run.count("provider responses lost")
 		w.run.explain(d.MessageID, d.Attempt, causeReply)
 		return "", errReply
 	case killAfter:

@@ -52,7 +52,7 @@ type StatusConfig struct {
 func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 	var err error
 	if len(cfg.SigningKeys) == 0 || slices.Contains(cfg.SigningKeys, "") {
-		err = errors.New("SigningKeys is empty, or one of them is")
+		err = errors.New("SigningKeys is empty or contains an empty key")
 	}
 	keys := slices.Clone(cfg.SigningKeys)
 	reports := provider.Reports{

@@ -89,7 +89,7 @@ func New(cfg Config) (email.Sender, error) {
 	} else if !visibleASCII(cfg.APIKey) {
 		problems = append(
 			problems,
-			errors.New("APIKey holds a space, a line break or another character that no key has"),
+			errors.New("APIKey contains a space, a line break or another invalid character"),
 		)
 	}
 	if cfg.BaseURL == "" {

@@ -67,7 +67,7 @@ func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 // parseKeys decodes keys, which are the base64 of a public key in the format PKIX.
 func parseKeys(texts []string) ([]*ecdsa.PublicKey, error) {
 	if len(texts) == 0 {
-		return nil, errors.New("no key is given in VerificationKeys")
+		return nil, errors.New("VerificationKeys is empty")
 	}
 	keys := make([]*ecdsa.PublicKey, len(texts))
 	for i, text := range texts {

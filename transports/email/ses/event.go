@@ -36,7 +36,7 @@ func parseEvent(m message) ([]outbox.DeliveryReport, error) {
 	var e event
 	if err := provider.Decode([]byte(m.Message), &e); err != nil {
 		if json.Valid([]byte(m.Message)) {
-			return nil, provider.Malformed("not an event of SES")
+			return nil, provider.Malformed("not an SES event")
 		}
 		return nil, nil
 	}
@@ -44,7 +44,7 @@ func parseEvent(m message) ([]outbox.DeliveryReport, error) {
 	var at string
 	switch cmp.Or(e.NotificationType, e.EventType) {
 	case "":
-		return nil, provider.Malformed("not an event of SES")
+		return nil, provider.Malformed("not an SES event")
 	case "Delivery":
 		r.Status, at = outbox.ReportDelivered, e.Delivery.Timestamp
 	case "Bounce":

@@ -29,7 +29,7 @@ var topicARN = regexp.MustCompile(
 // because anybody can name another address in a message.
 func endpoints(topics []string) (map[string]string, error) {
 	if len(topics) == 0 {
-		return nil, errors.New("no topic is given in TopicARNs")
+		return nil, errors.New("TopicARNs is empty")
 	}
 	hosts := make(map[string]string, len(topics))
 	for _, topic := range topics {
@@ -90,11 +90,11 @@ func (s *subscriber) receive(
 ) ([]outbox.DeliveryReport, error) {
 	var m message
 	if err := json.Unmarshal(body, &m); err != nil || m.Type == "" {
-		return nil, provider.Malformed("not a message of SNS")
+		return nil, provider.Malformed("not an SNS message")
 	}
 	host, known := s.hosts[m.TopicArn]
 	if !known {
-		return nil, provider.Unsigned("not a topic of TopicARNs")
+		return nil, provider.Unsigned("the topic is not in TopicARNs")
 	}
 	if err := s.verify(ctx, host, m); err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func (s *subscriber) certificate(
 	}
 	found, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("ses: the certificate of SNS: %w", err)
+		return nil, fmt.Errorf("ses: SNS certificate: %w", err)
 	}
 	if now := time.Now(); now.After(found.NotAfter) || now.Before(found.NotBefore) {
 		return nil, provider.Unsigned("the certificate is not valid at this time")

@@ -58,7 +58,7 @@ const maxRounds = 200_000
 
 var (
 	rounds     = regexp.MustCompile(`,i=([0-9]+)`)
-	errTooMuch = errors.New("smtp: the server asks for too much hashing")
+	errTooMuch = errors.New("smtp: the server requested too many hash iterations")
 )
 
 // scram limits the number of hash iterations of a login.

@@ -51,7 +51,7 @@ type conversation struct {
 var (
 	errNoStartTLS = errors.New("smtp: the server does not offer STARTTLS")
 	errNoAuth     = errors.New("smtp: the server offers no suitable login mechanism")
-	errNoToken    = errors.New("smtp: Config.Token has returned an error")
+	errNoToken    = errors.New("smtp: Config.Token returned an error")
 	errTalkative  = errors.New("smtp: the server sent unexpected or too much data")
 )
 

@@ -30,5 +30,5 @@ func ExampleNew() {
 	fmt.Println(errors.Is(err, outbox.ErrInvalid), err)
 	// Output:
 	// true <nil>
-	// true outbox: invalid: smtp: with TLS "none" the password would travel in the clear
+	// true outbox: invalid: smtp: with TLS "none" the password would be sent unencrypted
 }

@@ -244,7 +244,7 @@ func (c Config) problems() error {
 		addf("Port is %d, must be 1 to 65535", c.Port)
 	}
 	if c.Password != "" && c.Username == "" {
-		addf("Password is given without a Username")
+		addf("Password is set without a Username")
 	}
 	if c.Token != nil && (c.Username == "" || c.Password != "") {
 		addf("Token needs a Username and replaces the Password")
@@ -253,16 +253,16 @@ func (c Config) problems() error {
 		addf("Mechanism is %q, must be %q with a Token", c.Mechanism, XOAuth2)
 	}
 	if strings.ContainsAny(c.Username+c.Password, "\x00\r\n") {
-		addf("Username and Password must not hold a line break or a NUL")
+		addf("Username and Password must not contain a line break or a NUL")
 	}
 	if c.Mechanism != "" && c.auth(c.Mechanism) == nil {
 		addf("Mechanism is %q, which is not known", c.Mechanism)
 	}
 	if c.Mechanism != "" && c.Username == "" {
-		addf("Mechanism is given without a Username")
+		addf("Mechanism is set without a Username")
 	}
 	if c.Username != "" && c.TLS == NoTLS && !loopback(c.Host) {
-		addf("with TLS %q the password would travel in the clear", NoTLS)
+		addf("with TLS %q the password would be sent unencrypted", NoTLS)
 	}
 	if c.BounceAddress != "" && !plainAddress(c.BounceAddress) {
 		addf("BounceAddress is %q, must be like bounces@shop.example", c.BounceAddress)

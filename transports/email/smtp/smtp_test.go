@@ -292,7 +292,7 @@ func TestNewRefuses(t *testing.T) {
 		"mode":     {smtp.Config{Host: "h", TLS: "ssl"}, []string{"TLS"}},
 		"clear": {
 			smtp.Config{Host: "mail.example", TLS: smtp.NoTLS, Username: "u", Password: password},
-			[]string{"in the clear"},
+			[]string{"unencrypted"},
 		},
 		"no name": {smtp.Config{Host: "h", Password: password}, []string{"Username"}},
 		"token": {

@@ -25,7 +25,7 @@ type Reports struct {
 const early = time.Minute
 
 // errEarly makes the provider repeat a report that may be ahead of the worker.
-var errEarly = errors.New("no record has the id of this recent report yet")
+var errEarly = errors.New("no record matches this recent report yet")
 
 // Record stores a report. It needs no inbox for repeated webhooks, because the same report changes
 // nothing. Each report has its own transaction: concurrent webhooks can contain the same messages,
