@@ -266,3 +266,22 @@ func TestAnEndlessInputIsRefused(t *testing.T) {
 	_, err := readText(endless{})
 	require.ErrorContains(t, err, "64 MiB")
 }
+
+func TestSendAgainToACorrectedAddress(t *testing.T) {
+	each(t, func(r *rig) {
+		id := r.enqueue(mails(1)...)[0]
+		r.change(sent(), id)
+		r.ok("send-again", "--id", fmt.Sprint(id), "--recipient", "bo@example.org")
+		require.Contains(r, r.ok("list", "--status", "pending", "--json", "--reveal"), "bo@example.org")
+	})
+}
+
+func TestRetryNowNamesTheBreaker(t *testing.T) {
+	each(t, func(r *rig) {
+		r.change(retrying(), r.enqueue(mails(1)...)...)
+		r.ok("pause", "--topic", "email")
+		require.NoError(r, r.db.Table(r.plugin.Table+"_lanes").Where("topic = 'email'").Updates(
+			map[string]any{"paused_until": nil, "reason": "breaker_open", "held_until": later}).Error)
+		require.Contains(r, r.invoke("redrive", "--waiting", "--topic", "email").stderr, "outbox resume")
+	})
+}

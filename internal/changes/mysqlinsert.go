@@ -35,7 +35,7 @@ type batch struct {
 }
 
 // marked adds an assignment that changes nothing, and evaluates mark for each existing row. It must
-// be last, and to the key: MariaDB loses the new value of a text column that is assigned before.
+// come last: MariaDB loses GORM's value for a text column that the mark has assigned before.
 func (s *statement) marked(set clause.Set, mark clause.Expr) clause.Set {
 	column := clause.Column{Name: slices.Concat(
 		s.stmt.Schema.PrimaryFieldDBNames, s.stmt.Schema.DBNames,

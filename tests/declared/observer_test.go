@@ -124,3 +124,28 @@ func TestCallbacksSeeNoStatementOfTheOutbox(t *testing.T) {
 		require.Len(t, seen, 1, "the application's statements are seen")
 	})
 }
+
+// memo has no primary key, so the mark of an upsert on MySQL goes to its first column.
+type memo struct {
+	Body string
+	Name string `gorm:"size:20;uniqueIndex"`
+}
+
+func (m *memo) OutboxMessages(_ context.Context, c outbox.Change) ([]outbox.Message, error) {
+	return announce(c, "memos", m.Name)
+}
+
+func TestAnUpsertWithoutAKeyWritesItsText(t *testing.T) {
+	eachEngine(t, &memo{}, func(t *testing.T, db *gorm.DB) {
+		require.NoError(t, db.Create(&memo{"old", "a"}).Error)
+		on := clause.OnConflict{Columns: columns("name"), DoUpdates: clause.AssignmentColumns([]string{"body"})}
+		err := db.Clauses(on).Create(&memo{"new", "a"}).Error
+		if db.Name() == "sqlite" {
+			require.ErrorContains(t, err, "no primary key")
+			return
+		}
+		require.NoError(t, err)
+		require.Equal(t, "new", rig.Scalar[string](t, db, "SELECT body FROM memos"))
+		require.Equal(t, []string{"create memos a", "update memos a"}, rig.TypesOf(rig.Records(t, db)))
+	})
+}

@@ -260,6 +260,13 @@ func TestSecurity_RolesNeedFewRights(t *testing.T) {
 	}
 	_, err = outbox.List(operator, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
 	require.ErrorContains(t, err, "42501")
+
+	require.Regexp(t, `RunRetention[^;]*DELETE[^;]*outbox_processed[^;]*outbox_lanes`, string(blocks[0][1]))
+	r.Exec("GRANT DELETE ON outbox_processed TO shop_hooks; GRANT SELECT, INSERT, UPDATE ON outbox_lanes TO shop_hooks")
+	r.Exec("UPDATE outbox_processed SET processed_at = '2020-01-01'")
+	_, err = outbox.ApplyRetention(t.Context(), hooks, outbox.Retention{Consumed: time.Hour})
+	require.NoError(t, err)
+	require.Zero(t, rig.Count(t, r.DB, "outbox_processed"))
 }
 
 // A row that somebody else has inserted cannot be told from a message. That is why the right to

@@ -199,3 +199,49 @@ func TestC120_ALongTransactionIsAnnouncedWhenItEnds(t *testing.T) {
 		})
 	}
 }
+
+// The clock is fake, so a second passes only when the processor has nothing left to do.
+func TestOperatorsWakeTheProcessor(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		state  string
+		filter outbox.Filter
+		action func(*gorm.DB, outbox.RedriveOptions) (int64, error)
+	}{
+		"redrive":    {"status = 'failed', dead_at = now()", outbox.Filter{Topic: rig.Orders}, outbox.Redrive},
+		"send again": {"status = 'sent', sent_at = now()", outbox.Filter{Topic: rig.Orders}, outbox.SendAgain},
+		"retry now": {
+			"attempts = 1, failing_since = now(), due_at = now() + interval '1 day'",
+			outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}}, outbox.Redrive,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+				r.Enqueue(1, outbox.Message{})
+				r.Exec("UPDATE outbox SET " + c.state)
+				p := r.Processor(r.DB, outbox.ProcessorConfig{PollInterval: time.Hour})
+				defer r.Start(p)()
+				rig.Pass(time.Minute)
+				_, err := c.action(r.DB, outbox.RedriveOptions{Filter: c.filter})
+				require.NoError(t, err)
+				rig.Pass(time.Second)
+				require.Equal(t, 1, p.Totals().Sent)
+			})
+		})
+	}
+}
+
+// A serverless database sleeps only if neither the heartbeat nor the retention wakes it.
+func TestAnIdleProcessorIsSilentBetweenPolls(t *testing.T) {
+	t.Parallel()
+	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+		var log rig.StatementLog
+		defer r.Start(r.Processor(r.Open(log.Record), outbox.ProcessorConfig{
+			PollInterval: time.Hour, Retention: outbox.Retention{Sent: 30 * 24 * time.Hour},
+		}))()
+		rig.Pass(2 * time.Minute)
+		require.NotEmpty(t, log.Take())
+		rig.Pass(50 * time.Minute)
+		require.Zero(t, len(log.Take()))
+	})
+}

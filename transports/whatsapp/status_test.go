@@ -136,6 +136,7 @@ func TestStatuses(t *testing.T) {
 	failed := `,"errors":[{"code":131026,"title":"Undeliverable","error_data":{"details":"5491122334455"}}]`
 	tests := []struct{ name, status, want string }{
 		{"delivered", state(wamid, "delivered", 100, ""), "delivered - 100"},
+		{"no errors", state(wamid, "delivered", 100, `,"errors":{}`), "delivered - 100"},
 		{"read", state(wamid, "read", 100, ""), "delivered - 100"},
 		{"failed", state(wamid, "failed", 100, failed), "failed 131026 100"},
 		{"failed, code as a text", state(wamid, "failed", 100, `,"errors":[{"code":"131049"}]`), "failed 131049 100"},

@@ -50,7 +50,11 @@ func TestEvents(t *testing.T) {
 		"delayed":       {fmt.Sprintf(bounce, "Bounce", "Transient"), ""},
 		"out of office": {fmt.Sprintf(bounce, "Bounce", "AutoResponder"), ""},
 		"open":          {`{"RecordType":"Open","MessageID":"` + messageID + `","FirstOpen":true}`, ""},
-		"unknown":       {`{"RecordType":"Invented","MessageID":17}`, ""},
+		"no metadata": {
+			`{"RecordType":"Delivery","MessageID":"` + messageID + `","DeliveredAt":"2014-08-01T17:28:10Z",
+			"BouncedAt":"","Metadata":[]}`, "delivered - 2014-08-01T17:28:10Z",
+		},
+		"unknown": {`{"RecordType":"Invented","MessageID":17}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := reporttest.Open(t, sqlitetest.Open(t), messageID)

@@ -75,8 +75,9 @@ func TestEvents(t *testing.T) {
 			`"event":"dropped","reason":"Bounced Address","status":"5.0.0"`,
 			"failed Bounced_Address 2017-12-15T00:59:29Z",
 		},
-		"spamreport": {`"event":"spamreport"`, "complained - 2017-12-15T00:59:29Z"},
-		"open":       {`"event":"open","useragent":"Mozilla/4.0","ip":"255.255.255.255"`, ""},
+		"a number as status": {`"event":"delivered","status":250`, "delivered - 2017-12-15T00:59:29Z"},
+		"spamreport":         {`"event":"spamreport"`, "complained - 2017-12-15T00:59:29Z"},
+		"open":               {`"event":"open","useragent":"Mozilla/4.0","ip":"255.255.255.255"`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := reporttest.Open(t, sqlitetest.Open(t), messageID)

@@ -164,3 +164,15 @@ func TestAnAutomaticReplyDoesNotReplaceTheDelivery(t *testing.T) {
 		require.Contains(t, d.Report(), step[1])
 	}
 }
+
+func TestAReportAheadOfTheWorkerIsAskedForAgain(t *testing.T) {
+	s := startSNS(t, time.Now().Add(time.Hour))
+	d := reporttest.Open(t, sqlitetest.Open(t), "not-stored-yet")
+	h := s.handler(t, d)
+	for at, want := range map[time.Time]int{
+		time.Now(): http.StatusInternalServerError, time.Now().Add(-time.Hour): http.StatusOK,
+	} {
+		event := `{"eventType":"Delivery",` + mail + `,"delivery":{"timestamp":"` + at.Format(time.RFC3339) + `"}}`
+		require.Equal(t, want, d.Post(h, nil, s.signed(t, notification(event))))
+	}
+}
