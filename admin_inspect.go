@@ -145,8 +145,8 @@ type SearchOptions struct {
 	// Recipients also matches Text against recipients. Recipients are personal data, so set it only
 	// for users who may see them.
 	//
-	// An e-mail address matches in any case and with any display name, as it does for [Redact].
-	// No index supports that. Filter.Recipient matches exactly and can use one.
+	// An email address matches case-insensitively and ignores display names, as it does for
+	// [Redact]. No index supports that. Filter.Recipient matches exactly and can use one.
 	Recipients bool
 	// Filter selects the records. Its Limit is the page size, from 1 to 1000, and defaults to 50.
 	Filter Filter
@@ -175,7 +175,7 @@ const searchFor = 500 * time.Millisecond
 //
 // With an index on (recipient, id) or (ordering_key, id), it finds all matches in one call. The
 // outbox creates neither, because every index slows down every message. The first does not help if
-// Text is an e-mail address; use Filter.Recipient then.
+// Text is an email address; use Filter.Recipient then.
 func Search(db *gorm.DB, o SearchOptions) (SearchResult, error) { return Plugin{}.Search(db, o) }
 
 // Search is like the package-level [Search] but uses the plugin's table.

@@ -14,56 +14,60 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// DefaultBatchWait is the default of [BatchConfig].Wait.
+// DefaultBatchWait is the default for [BatchConfig].Wait.
 const DefaultBatchWait = 10 * time.Millisecond
 
 // BatchConfig configures [Batch]. Only Size is required.
 type BatchConfig struct {
-	// Size is the maximum number of messages in one call, 1 to 1000.
+	// Size is the maximum number of messages per call, from 1 to 1000.
 	Size int
-	// Wait is how long a message that finds the topic idle waits for others to share its call, up
-	// to 1 s. Zero: 10 ms.
+	// Wait is how long the first message on an idle topic waits for others to join its call, up to
+	// 1 second. Defaults to 10 milliseconds.
 	Wait time.Duration
-	// Group, if set, returns what the messages of one call must have in common, such as the tenant
-	// if each has its own credentials. It must return quickly. Nil: any messages share a call.
+	// Group, if set, returns a key that all messages in a call must share, such as the tenant if
+	// each has its own credentials. It must return quickly. If nil, any messages can share a call.
 	// With AtMostOnce, nothing is claimed ahead, so calls are small if there are many groups.
 	Group func(Delivery) string
-	// Keyed means that the provider recognizes a repeat only by the [BatchKey] of its call. The
-	// messages of each call are then stored first, which costs one statement. A call with an
-	// unknown outcome is repeated whole, even beyond the BatchSize, and is never divided. With
-	// ordering keys, Plugin.Fair, PerTenant or a Rate, messages are sent one by one.
+	// Keyed means that the provider deduplicates whole calls, by their [BatchKey]. The processor
+	// then records which messages are in a call before making it, which costs one statement. A call
+	// with an unknown outcome is retried whole, even if that exceeds BatchSize, and is never split.
+	// With ordering keys, Plugin.Fair, PerTenant or a Rate, messages are sent one at a time.
 	Keyed bool
 }
 
-// BatchResult is the result of one message of a batch, as [Transport] returns it for one message.
+// BatchResult is the result for one message in a batch. Its fields correspond to the results of
+// [Transport].Send.
 type BatchResult struct {
-	ExternalID string // the provider's id of the message; may be empty
-	Err        error  // nil: the provider has accepted the message
+	ExternalID string // the provider's message ID; may be empty
+	Err        error  // nil if the provider accepted the message
 }
 
-// BatchFunc delivers several messages in one call, and returns one result for each, in the same
-// order. If it returns an error instead, that is the result of every message.
+// BatchFunc delivers several messages in one call and returns one result for each, in the same
+// order. A returned error applies to every message.
 type BatchFunc func(ctx context.Context, ds []Delivery) ([]BatchResult, error)
 
-// Batch returns a transport that delivers up to cfg.Size messages with one call of send:
+// Batch returns a transport that delivers up to cfg.Size messages per call to send:
 //
 //	transport, err := outbox.Batch(outbox.BatchConfig{Size: 10}, sendToQueue)
 //
-// A call takes the messages that are due when it starts. Each has its own outcome, attempts and
-// retries, and all that a [TopicConfig] sets counts messages, except that Concurrency counts calls.
-// The topic has senders of its own, as many as the processor if it has no Concurrency. A call never
-// contains two messages of one ordering key. [TopicConfig].Before has half of the Timeout. It is
-// called for at most 20 messages of the topic at once, or for Concurrency if that is more.
+// Each call takes the messages that are due when it starts. Every message has its own outcome,
+// attempts and retries. [TopicConfig] limits count messages, except Concurrency, which counts
+// calls. The topic gets dedicated senders: Concurrency of them, or as many as the processor has. A
+// call never contains two messages with the same ordering key. [TopicConfig].Before gets half the
+// Timeout, and runs for up to 20 of the topic's messages at once, or up to Concurrency if that is
+// higher.
 //
-// If a call fails as a whole, one message may be the cause. After a permanent failure, and from the
-// third attempt after any other error or a panic, Batch sends a message alone to see whether the
-// provider works. If so, it halves the others until only those at fault fail; if not, they are
-// retried. These calls share the Timeout, and what is left at its end is retried. With Keyed or
-// AtMostOnce, a call with an unknown outcome, such as one that panicked, is not divided. If send
-// returns a wrong number of results, none of the messages counts as sent.
+// When a whole call fails, a single message may be the cause. After a permanent failure, or from
+// the third attempt after any other error or a panic, Batch sends one message alone to check
+// whether the provider is working. If it is, Batch bisects the rest until only the bad messages
+// fail. Otherwise they are all retried. These extra calls share the Timeout, and messages left when
+// it expires are retried. With Keyed or AtMostOnce, a call with an unknown outcome, such as one
+// that panicked, is not split. If send returns the wrong number of results, none of the messages
+// counts as sent.
 //
-// Pass the transport to the processor itself. Within another one, such as [Limit] or [Mux], it
-// sends one message at a time. Batch returns [ErrInvalid] if cfg is not valid or send is nil.
+// Pass the transport directly to the processor. Wrapped in another transport, such as [Limit] or
+// [Mux], it sends one message at a time. Batch returns [ErrInvalid] if cfg is invalid or send is
+// nil.
 func Batch(cfg BatchConfig, send BatchFunc) (Transport, error) {
 	setDefault(&cfg.Wait, DefaultBatchWait)
 	var found check.Problems
@@ -76,12 +80,12 @@ func Batch(cfg BatchConfig, send BatchFunc) (Transport, error) {
 	return &batched{cfg: cfg, send: send}, nil
 }
 
-// BatchKey returns the idempotency key for a call with these messages, of at most 256 visible ASCII
-// characters. For one message, it is its ProviderKey.
+// BatchKey returns the idempotency key for a call with these messages, at most 256 visible ASCII
+// characters. For a single message, it is the message's ProviderKey.
 //
-// With [BatchConfig].Keyed, the call after a lost response or the death of a worker has the same
-// key, unless one of its messages has ended or was revised, or the configuration has changed. The
-// provider may then deliver the others twice.
+// With [BatchConfig].Keyed, a retry after a lost response or a worker crash has the same key,
+// unless one of its messages has since finished or been revised, or the configuration has changed.
+// In those cases the provider may deliver the other messages twice.
 func BatchKey(ds []Delivery) string {
 	if len(ds) == 1 {
 		return ds[0].ProviderKey

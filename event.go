@@ -175,7 +175,7 @@ const (
 	StoppedWithoutProgress StopReason = "no_progress"
 	// StoppedByDatabase means that a statement failed; see [Summary].LastError.
 	StoppedByDatabase StopReason = "database"
-	// StoppedByContext means that the context ended.
+	// StoppedByContext means that the context was done.
 	StoppedByContext StopReason = "context"
 )
 

@@ -80,11 +80,11 @@ func ExamplePurge() {
 	defer closeShop()
 	_ = db.Use(outbox.Plugin{})
 
-	// In a daily job: delete the records that ended more than a week ago.
+	// In a daily job: delete the records that finished more than a week ago.
 	deleted, err := outbox.Purge(db, outbox.PurgeOptions{OlderThan: 7 * 24 * time.Hour})
 	fmt.Println(deleted, err)
 
-	// Records that have not ended cannot be purged.
+	// Unfinished records cannot be purged.
 	_, err = outbox.Purge(
 		db, outbox.PurgeOptions{OlderThan: time.Hour, Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}}},
 	)

@@ -11,7 +11,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// The payloads of the messages. A change that consumers would not understand needs a new type.
+// Message payloads. A change that would break consumers needs a new type.
 type (
 	OrderPlacedV1 struct {
 		OrderID int64 `json:"order_id"`
@@ -30,7 +30,7 @@ func (p OrderPaidV1) Validate() error {
 	return nil
 }
 
-// Producers and consumers use the same variables, so the compiler checks the payloads of both.
+// Producers and consumers use the same variables, so the compiler checks both sides.
 var (
 	OrderPlaced = outbox.Define[OrderPlacedV1]("orders", "order_placed.v1")
 	OrderPaid   = outbox.Define[OrderPaidV1]("orders", "order_paid.v1")
@@ -65,7 +65,7 @@ func ExampleDefine() {
 	// claimed 1, sent 1
 }
 
-// One topic can carry several types of messages, each with a handler of its own.
+// One topic can carry several message types, each with its own handler.
 func ExampleMux() {
 	db, closeShop := openShop()
 	defer closeShop()
@@ -105,8 +105,8 @@ func ExampleMux() {
 	// Record 3 of topic orders was rejected
 }
 
-// During a deploy, old workers may meet types that only newer workers know. This Fallback leaves
-// such messages for a later attempt.
+// During a deploy, old workers may see types that only newer workers handle. This Fallback makes
+// such messages retry later.
 func ExampleFallback() {
 	orders, _ := outbox.Mux(
 		OrderPlaced.Handle(func(context.Context, OrderPlacedV1, outbox.Delivery) error { return nil }),
@@ -119,14 +119,14 @@ func ExampleFallback() {
 	// Output: outbox: delivery failed: unknown/no_handler transient
 }
 
-// Reservation is a row of the warehouse, the service that receives the orders.
+// Reservation is a model in the warehouse service, which consumes the orders.
 type Reservation struct{ OrderID int64 }
 
 func reserve(tx *gorm.DB, placed OrderPlacedV1, _ outbox.Delivery) error {
 	return tx.Create(&Reservation{OrderID: placed.OrderID}).Error
 }
 
-// The service behind a broker reserves the goods once, although it gets the message twice.
+// The consumer reserves the goods once, even though the broker delivers the message twice.
 func ExampleMessageType_Consume() {
 	db, closeShop := openShop()
 	defer closeShop()

@@ -34,7 +34,7 @@ func ExampleEnqueue() {
 	_, err := outbox.Enqueue(db, reminder)
 	fmt.Println(errors.Is(err, outbox.ErrNoTransaction))
 
-	// An invalid message is refused before any SQL, so the transaction stays usable.
+	// An invalid message is rejected before any SQL runs, so the transaction stays usable.
 	_ = db.Transaction(func(tx *gorm.DB) error {
 		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "email", Payload: "a\x00b"})
 		fmt.Println(errors.Is(err, outbox.ErrInvalid))
@@ -115,15 +115,15 @@ func ExampleEnqueue_everyMonday() {
 	// Output: 2
 }
 
-// Booking has the id that the client has sent with its request.
+// Booking uses the ID that the client sent with its request.
 type Booking struct {
 	ID   string
 	Seat int
 }
 
-// createBooking answers a request that the client may send again with the same id. Its message is
-// enqueued first: the key tells a repeated request, which waits here while the first one runs. Only
-// at READ COMMITTED does it then see the booking of the first one on every database.
+// createBooking handles a request that the client may retry with the same ID. It enqueues first, so
+// the idempotency key detects a retry and blocks it until the original request finishes. READ
+// COMMITTED ensures that the retry then sees the original booking on every database.
 func createBooking(db *gorm.DB, b Booking) (result Booking, err error) {
 	err = db.Transaction(func(tx *gorm.DB) error {
 		receipt, err := outbox.Enqueue(tx, outbox.Message{
@@ -132,7 +132,7 @@ func createBooking(db *gorm.DB, b Booking) (result Booking, err error) {
 		if err != nil {
 			return err
 		}
-		if !receipt.New { // answer as the first time
+		if !receipt.New { // return the original response
 			return tx.Take(&result, "id = ?", b.ID).Error
 		}
 		result = b
@@ -147,7 +147,7 @@ func ExampleEnqueue_repeatedRequest() {
 	_ = db.Use(outbox.Plugin{})
 	_ = db.AutoMigrate(&Booking{})
 
-	for _, seat := range []int{12, 13} { // the second time it has no effect
+	for _, seat := range []int{12, 13} { // the second call has no effect
 		b, err := createBooking(db, Booking{ID: "8f0c", Seat: seat})
 		fmt.Println(b.ID, b.Seat, err)
 	}
@@ -198,8 +198,8 @@ type Parcel struct {
 	Status string
 }
 
-// Messages of one object arrive in order if its row is written before they are enqueued: the next
-// transaction that changes the object waits for this one.
+// An object's messages arrive in order if you write its row before enqueueing them: the row lock
+// makes the next transaction on that object wait.
 func ExampleMessage_orderingKey() {
 	db, closeShop := openShop()
 	defer closeShop()
@@ -248,7 +248,7 @@ func (a *Account) AfterCreate(tx *gorm.DB) error {
 	return err
 }
 
-// A hook of a model runs in the transaction in which GORM writes the model.
+// A model hook runs in the same transaction that writes the model.
 func ExampleEnqueue_hook() {
 	db, closeShop := openShop()
 	defer closeShop()
@@ -262,7 +262,7 @@ func ExampleEnqueue_hook() {
 	// Output: welcome ana@example.com {"id":1}
 }
 
-// Invoice declares its messages: an event when it is new, and a mail when it is paid.
+// Invoice declares its messages: an event when it is created, and an email when it is paid.
 type Invoice struct {
 	ID       int64
 	Customer string
@@ -291,7 +291,7 @@ func (*Invoice) DeclaresMessages(change outbox.Change) bool {
 	return change.Op == outbox.OpCreate || slices.Contains(change.Columns, "paid")
 }
 
-// GORM writes the messages in the transaction in which it writes the model.
+// The messages are enqueued in the same transaction that writes the model.
 func ExampleDeclarer() {
 	db, closeShop := openShop()
 	defer closeShop()

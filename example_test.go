@@ -46,7 +46,7 @@ func Example() {
 	db, closeShop := openShop()
 	defer closeShop()
 
-	// At start: install the outbox.
+	// At startup: install the outbox.
 	if err := db.Use(outbox.Plugin{}); err != nil {
 		panic(err)
 	}
@@ -73,7 +73,7 @@ func Example() {
 
 	// In the worker: deliver the messages that are due.
 	email := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
-		// Pass d.ProviderKey to a provider that has idempotency keys.
+		// Pass d.ProviderKey to a provider that supports idempotency keys.
 		fmt.Println(d.Type, "to", d.Recipient, string(d.Payload))
 		return "provider-id-1", nil
 	})
@@ -146,8 +146,8 @@ func ExamplePlugin_postgres() {
 	check(db.Use(outbox.Plugin{}))
 }
 
-// An application on MySQL or MariaDB. After a failover, rejectReadOnly makes the driver leave a
-// server that has become read-only, also in the statements of the application.
+// An application on MySQL or MariaDB. After a failover, rejectReadOnly makes the driver disconnect
+// from a server that has become read-only, including for the application's own statements.
 func ExamplePlugin_mysql() {
 	db, err := gorm.Open(mysql.Open(
 		"shop:secret@tcp(db.example.com)/shop?charset=utf8mb4&parseTime=true&rejectReadOnly=true",
@@ -186,7 +186,7 @@ func ExampleProcessor_Run() {
 		return err
 	})
 	fmt.Println(<-delivered)
-	stop() // as on SIGTERM: Run finishes and records what it has started
+	stop() // as on SIGTERM: Run finishes and records attempts in flight
 	fmt.Println(<-done)
 	// Output:
 	// evt.order.created.v1
@@ -241,12 +241,12 @@ func ExampleReadSettings() {
 	// outbox: invalid: settings: OUTBOX_BATCH_SIZE must be a whole number from 1 to 500; OUTBOX_LEASE_SECONDS must be a whole number from 10 to 3600
 }
 
-// appendTo returns a Sink that appends records to a file as JSON lines. It returns when they are on
-// the disk. If the process dies before the commit, the records come again, so a reader keeps one of
-// each id. It skips blank lines, and a line that a crash has cut off.
+// appendTo returns a Sink that appends records to a file as JSON lines. It returns once they are on
+// disk. If the process crashes before the commit, the records are appended again, so readers should
+// deduplicate by ID, and skip blank lines and lines truncated by a crash.
 func appendTo(name string) func(*gorm.DB, []outbox.Record) error {
 	return func(_ *gorm.DB, records []outbox.Record) error {
-		lines := bytes.NewBufferString("\n") // ends a line that was cut off
+		lines := bytes.NewBufferString("\n") // terminates a truncated line
 		encoder := json.NewEncoder(lines)
 		for _, r := range records {
 			if err := encoder.Encode(r); err != nil {

@@ -36,7 +36,7 @@ func (g Gateway) Send(ctx context.Context, d outbox.Delivery) (string, error) {
 	}
 	defer resp.Body.Close()
 	switch code := strconv.Itoa(resp.StatusCode); {
-	case resp.StatusCode == http.StatusUnprocessableEntity: // rejected at once
+	case resp.StatusCode == http.StatusUnprocessableEntity: // rejected without a retry
 		return "", &policy.Failure{Category: policy.CategoryRejected, Code: code}
 	case resp.StatusCode >= 300:
 		return "", &policy.Failure{Category: policy.CategoryNetwork, Code: code}
@@ -94,7 +94,7 @@ func ExampleHandle() {
 }
 
 func ExampleDecode() {
-	// A retry cannot fix a payload that does not fit, so the failure is permanent.
+	// A retry cannot fix a payload that does not decode, so the failure is permanent.
 	_, err := outbox.Decode[struct{ Order int }](outbox.Delivery{Payload: []byte(`{"Order": "seven"}`)})
 	fmt.Println(policy.Classify(err), err)
 	// Output: permanent outbox: delivery failed: payload/decode
@@ -175,10 +175,10 @@ func ExampleRecordReport() {
 	// sent bounced 550
 }
 
-// queue stands for a provider that takes ten messages in one request.
+// queue stands in for a provider that accepts ten messages per request.
 type queue struct{}
 
-// put returns the id of each message that the queue has accepted, and "" for the others.
+// put returns an ID for each message that the queue accepted, and "" for the rest.
 func (queue) put(_ context.Context, key string, bodies []string) ([]string, error) {
 	fmt.Println(len(bodies), "messages, key of", len(key), "characters")
 	return []string{"id-1", "", "id-3"}[:len(bodies)], nil
@@ -192,7 +192,7 @@ func sendToQueue(ctx context.Context, ds []outbox.Delivery) ([]outbox.BatchResul
 	}
 	ids, err := queue{}.put(ctx, outbox.BatchKey(ds), bodies)
 	if err != nil {
-		return nil, err // of every message
+		return nil, err // applies to every message
 	}
 	results := make([]outbox.BatchResult, len(ds))
 	for i, id := range ids {
@@ -228,13 +228,13 @@ func ExampleBatch() {
 	// sent: 2 retried: 1
 }
 
-// Suppression is an address that gets no more e-mails.
+// Suppression is an address that gets no more emails.
 type Suppression struct {
 	Address string `gorm:"primaryKey"`
 	Reason  string // bounced, complained or unsubscribed
 }
 
-// recordReport handles a status webhook of the provider, which names the address. It stores the
+// recordReport handles the provider's status webhook, which includes the address. It stores the
 // report, and suppresses the address after a bounce or a complaint.
 func recordReport(db *gorm.DB, address string, report outbox.DeliveryReport) error {
 	return db.Transaction(func(tx *gorm.DB) error {
@@ -247,7 +247,7 @@ func recordReport(db *gorm.DB, address string, report outbox.DeliveryReport) err
 	})
 }
 
-// Bounces and complaints suppress later e-mails to the same address.
+// Bounces and complaints suppress later emails to the same address.
 func ExampleSuppress() {
 	db, closeShop := openShop()
 	defer closeShop()
@@ -285,7 +285,7 @@ func ExampleSuppress() {
 	// claimed 1, suppressed 1
 }
 
-// Messages that are due at night wait until the morning of their recipient.
+// Messages that are due at night wait until morning in the recipient's time zone.
 func ExampleQuietHours() {
 	zones := map[string]*time.Location{"madrid": time.FixedZone("CET", 3600)} // of the tenants
 	quiet, err := outbox.QuietHours(
@@ -306,7 +306,7 @@ func ExampleQuietHours() {
 	// outbox: invalid: the quiet hours are "22" to "8", must be two different times of day from "00:00" to "23:59"
 }
 
-// A topic can have several rules, and rules of its own.
+// A topic can combine several rules, including custom ones.
 func ExampleChain() {
 	db, closeShop := openShop()
 	defer closeShop()

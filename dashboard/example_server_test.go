@@ -16,7 +16,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// serve runs the web server, the processor and the dashboard until ctx ends.
+// serve runs the web server, the processor and the dashboard until ctx is done.
 func serve(
 	ctx context.Context, l net.Listener, server *http.Server, p *outbox.Processor, h *dashboard.Handler,
 ) error {
@@ -26,7 +26,7 @@ func serve(
 	running.Go(func() { _ = h.Run(ctx) })
 	running.Go(func() {
 		<-ctx.Done()
-		_ = server.Shutdown(context.WithoutCancel(ctx)) // waits for the last requests
+		_ = server.Shutdown(context.WithoutCancel(ctx)) // waits for requests in flight
 	})
 	err := server.Serve(l)
 	stop()

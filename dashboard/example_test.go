@@ -32,7 +32,7 @@ func Example() {
 	mux.Handle("/outbox/", requireAdmin(h))
 }
 
-// The application authenticates its users. Here, everyone may look, and admins may also pause,
+// The application authenticates its users. Here, everyone may view, and admins may also pause,
 // redrive, cancel and purge.
 func ExampleNew() {
 	db, err := gorm.Open(sqlite.Open("file:/example?vfs=memdb"), &gorm.Config{})
@@ -63,7 +63,7 @@ func ExampleNew() {
 	// 401
 }
 
-// requireAdmin stands for the authentication of the application.
+// requireAdmin stands in for the application's authentication.
 func requireAdmin(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, _, ok := r.BasicAuth(); !ok {

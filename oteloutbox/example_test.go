@@ -18,8 +18,8 @@ func Example() {
 	check(tel.Backlog(db))                        // backlog metrics: in workers, and in one other process
 }
 
-// Quiet drops the spans of polling if GORM is traced too. Handler adds the ids of the trace and the
-// span to the log.
+// Quiet drops the spans of polling if GORM is traced too. Handler adds the trace and span IDs to
+// the log.
 func ExampleQuiet() {
 	var (
 		ctx context.Context

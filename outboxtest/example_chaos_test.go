@@ -8,7 +8,7 @@ import (
 	"github.com/gorm-outbox/outbox/outboxtest"
 )
 
-// testServer stands for the server that receives the messages in your test.
+// testServer stands in for the server that receives the messages in your test.
 type testServer struct {
 	mu  sync.Mutex
 	ids []string

@@ -10,7 +10,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// provider stands for the network.
+// provider stands in for the network.
 type provider struct{}
 
 func (provider) RoundTrip(*http.Request) (*http.Response, error) {
@@ -26,7 +26,7 @@ func book(client *http.Client) error {
 	return response.Body.Close()
 }
 
-// ticket is a model of the application.
+// ticket is an application model.
 type ticket struct{ ID int64 }
 
 func ExampleGuardHTTP() {
@@ -36,13 +36,13 @@ func ExampleGuardHTTP() {
 	t, client := exampleTB{}, &http.Client{Transport: provider{}}
 	outboxtest.GuardHTTP(t, db, client)
 
-	// The fault: if the commit fails, the provider has booked a ticket that does not exist.
+	// The bug: if the commit fails, the provider has booked a ticket that does not exist.
 	_ = db.Transaction(func(tx *gorm.DB) error {
 		_ = tx.Create(&ticket{})
 		return book(client)
 	})
 
-	// The cure: the call waits for the commit, and is repeated until it succeeds.
+	// The fix: the call waits for the commit, and is retried until it succeeds.
 	_ = db.Transaction(func(tx *gorm.DB) error {
 		_ = tx.Create(&ticket{})
 		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "bookings"})

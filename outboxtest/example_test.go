@@ -18,7 +18,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// openExample opens a database of its own for an example.
+// openExample opens a separate database for an example.
 func openExample() (db *gorm.DB, end func()) {
 	dir, err := os.MkdirTemp("", "outboxtest")
 	if err != nil {
@@ -40,7 +40,7 @@ func openExample() (db *gorm.DB, end func()) {
 	}
 }
 
-// exampleT stands for the *testing.T of your test, and shows what it would say.
+// exampleT stands in for your test's *testing.T, and prints what it would report.
 type exampleT struct{}
 
 func (exampleT) Helper()                           {}
@@ -76,7 +76,7 @@ func TestPlaceOrder(t *testing.T) {
 	require.NoError(t, db.Transaction(placeOrder))
 	outboxtest.RequireEnqueued(t, db, outboxtest.Match{Topic: "email", Recipient: "ana@example.test"})
 
-	mailer := outboxtest.NewRecorder() // or the transport of your application
+	mailer := outboxtest.NewRecorder() // or your application's transport
 	outboxtest.Drain(t, db, map[string]outbox.Transport{"email": mailer})
 	require.Equal(t, "order_confirmation", mailer.Deliveries()[0].Type)
 }

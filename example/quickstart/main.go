@@ -1,5 +1,5 @@
-// Command quickstart is the outbox on one page. An order and its e-mail commit together, and a
-// processor delivers the e-mail afterwards.
+// Command quickstart is the outbox in one file. An order and its email commit together, and a
+// processor delivers the email afterwards.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// Order is a model of the application.
+// Order is an application model.
 type Order struct {
 	ID    int64  // assigned by the database
 	Email string // of the customer
@@ -38,7 +38,7 @@ func main() {
 		return err
 	}))
 
-	// A processor, in this process or another, delivers what is due.
+	// A processor, in this process or another, delivers due messages.
 	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
 		Transports: map[string]outbox.Transport{"email": outbox.TransportFunc(sendEmail)},
 		Retention:  outbox.Retention{Sent: 30 * 24 * time.Hour}, // Run deletes older messages
@@ -48,7 +48,7 @@ func main() {
 	fmt.Println("sent:", summary.Sent)
 }
 
-// sendEmail stands for a call to the provider. The outbox retries the message if it fails.
+// sendEmail stands in for a call to the provider. The outbox retries the message if it fails.
 func sendEmail(_ context.Context, d outbox.Delivery) (string, error) {
 	fmt.Printf("to %s: %s %s\n", d.Recipient, d.Type, d.Payload)
 	return "", nil

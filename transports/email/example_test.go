@@ -58,7 +58,7 @@ func ExampleTemplates() {
 	// Output: Your order 7 <p>Thank you, Ana &amp; Luz.</p> Thank you, Ana & Luz. <nil>
 }
 
-// An invoice goes along as an attachment, and a logo as a part of the HTML.
+// An invoice is attached, and a logo is embedded in the HTML.
 func ExampleFiles() {
 	render, err := email.Templates(fstest.MapFS{ // an embed.FS in an app
 		"invoice.subject.txt":     {Data: []byte("Invoice {{.id}}\n")},

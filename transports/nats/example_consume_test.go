@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// receive passes the messages of a stream to handler until ctx ends.
+// receive passes the messages of a stream to handler until ctx is done.
 func receive(ctx context.Context, orders jetstream.Consumer, handler outbox.Transport) error {
-	handling := context.WithoutCancel(ctx) // what has arrived is handled after ctx ends
+	handling := context.WithoutCancel(ctx) // buffered messages are handled after ctx is done
 	receiving, err := orders.Consume(func(msg jetstream.Msg) {
 		if err := nats.Consume(handling, msg, handler, policy.Backoff{}); err != nil {
 			log.Println("message", nats.Delivery(msg).MessageID, "failed:", policy.FailureOf(err).Category)
@@ -22,7 +22,7 @@ func receive(ctx context.Context, orders jetstream.Consumer, handler outbox.Tran
 		return err
 	}
 	<-ctx.Done()
-	receiving.Drain() // finishes what has arrived
+	receiving.Drain() // finishes buffered messages
 	<-receiving.Closed()
 	return nil
 }

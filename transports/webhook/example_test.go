@@ -16,8 +16,8 @@ import (
 	"github.com/gorm-outbox/outbox/transports/wire"
 )
 
-// An app delivers to the endpoints of its customers. The server of this example is on loopback, which
-// must be allowed.
+// An application delivers to its customers' endpoints. This example's server is on loopback, which
+// must be allowed explicitly.
 func ExampleNew() {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		fmt.Println("received", r.Header.Get("webhook-id"))
@@ -46,7 +46,7 @@ func ExampleNew() {
 	}
 	_, err = transport.Send(context.Background(), d)
 	fmt.Println(err)
-	// Every other internal address is refused, such as this one for the same server.
+	// Every other internal address is blocked, such as this one for the same server.
 	d.Recipient = fmt.Sprintf("https://0.0.0.0:%d/", portOf(server.URL))
 	_, err = transport.Send(context.Background(), d)
 	fmt.Println(err)
@@ -56,7 +56,8 @@ func ExampleNew() {
 	// outbox: delivery failed: rejected/blocked_address
 }
 
-// Slack's webhooks take JSON with a text. Their URL is their secret, so the requests are not signed.
+// Slack's webhooks take JSON with a text field. The URL is the secret, so the requests are not
+// signed.
 func ExampleNew_slack() {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

@@ -28,7 +28,7 @@ func check(err error) {
 }
 
 func ExampleNew() {
-	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // stands for Kapso
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // stands in for Kapso
 		var body struct {
 			To       string
 			Template json.RawMessage
@@ -84,7 +84,7 @@ func ExampleCloud() {
 	// outbox: invalid: whatsapp: BaseURL begins with "http", must be https, or http on loopback
 }
 
-// A template that is sent to a number that has no WhatsApp: the message is rejected, and never tried again.
+// A message to a number without WhatsApp is rejected and never retried.
 func ExampleNew_refused() {
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
@@ -108,7 +108,7 @@ func ExampleNew_refused() {
 	// Output: outbox: delivery failed: number/131026 is permanent
 }
 
-// What becomes of a message after the provider took it is in its record: report_status, report_code, report_at.
+// Delivery reports are stored on the record, in report_status, report_code and report_at.
 func ExampleStatusHandler() {
 	var db *gorm.DB // the app's, with the outbox
 	var appSecret, verifyToken string
@@ -125,7 +125,7 @@ func ExampleStatusHandler() {
 	// outbox: invalid: whatsapp: DB is nil; Secrets is empty or contains an empty secret
 }
 
-// A message in which a named parameter and a button vary. Marshalled, it is the provider's request.
+// A message with a named parameter and a variable button. Its JSON is the provider's request body.
 func ExampleMessage() {
 	body, err := json.MarshalIndent(whatsapp.Message{
 		To: "5491122334455", Reference: "7-0190b5a4-7c1e-7d2a-9f00-a1b2c3d4e5f6",
