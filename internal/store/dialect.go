@@ -16,6 +16,8 @@ type dialect interface {
 	now() string
 	// after returns the expression for the database's time plus a number of microseconds.
 	after(microseconds string) string
+	// subquery returns an expression in a form that an UPDATE can have anywhere; see citus.go.
+	subquery(expression string) string
 	// exact returns the expression for a time that is the same if it comes back as a parameter.
 	exact(column string) string
 	// quote returns a validated name as an SQL identifier.

@@ -49,7 +49,7 @@ const postgresLease = `
 	status = CASE WHEN {live} THEN 'processing' WHEN {late} THEN 'expired' ELSE 'failed' END,
 	lease_token = CASE WHEN {live} THEN @token END,
 	lease_owner = CASE WHEN {live} THEN @owner END,
-	leased_until = CASE WHEN {live} THEN {now} + (@lease) * interval '1 microsecond' END,
+	leased_until = CASE WHEN {live} THEN (SELECT {now} + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	last_error_category = CASE WHEN {live} OR {late} THEN last_error_category
 		WHEN status = 'processing' THEN {unanswered} ELSE 'attempts_exhausted' END,
@@ -57,9 +57,9 @@ const postgresLease = `
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
 	last_error_text = CASE WHEN last_error_text IS NULL OR {live} OR {late} THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', {now}, 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN {live} THEN dead_at ELSE {now} END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', {now}, 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN {live} THEN dead_at ELSE {clock} END,
 	attempts = CASE WHEN {live} THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
 	failing_since = CASE WHEN {live} THEN failing_since END,
@@ -68,8 +68,8 @@ const postgresLease = `
 // postgresClaimed is the {claimed} of every claim.
 const postgresClaimed = `id, CASE WHEN status <> 'processing' THEN status END, CAST({tenant} AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), ` + keyForProvider + `, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - {now}) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - {clock}) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key`
 

@@ -4,14 +4,16 @@ import "strings"
 
 // Statements are Go constants. testdata has the finished text of each one, for each engine.
 //
-// Claims and outcomes name their parameters, as in @topic, and GORM binds them. Inserts bypass GORM
-// and have the driver's own parameters. Other statements have ?, or ?1 if they use a value twice.
+// Claims, outcomes and takeTokensSQL name their parameters, as in @topic, and GORM binds them.
+// Inserts bypass GORM and have the driver's own parameters. Other statements have ?, or ?1 if they
+// use a value twice.
 //
 // Braces mark what is filled in once for each outbox:
 //
 //	{table}, {lanes}, …  the quoted names of tables, of indexes and of the tenant column
 //	{tenant type}        the type of that column
 //	{now}, {now+?}       the database's time, and that time plus a parameter in microseconds
+//	{clock}              {now} inside CASE, COALESCE or RETURNING of an UPDATE; see citus.go
 //	{due_at}, …          a time column in a form that is exact when it comes back as a parameter
 //
 // The conditions that claims share are explained in claim.go, and those of outcomes in outcome.go.
@@ -108,6 +110,7 @@ const (
 	newestSentSQL         // limit of records; returns sent, all, last id
 	notifySQL             // channel; optional
 	obstaclesSQL          // none; returns texts; optional
+	citusObstaclesSQL     // the same, if Citus is installed
 	afterTerm             // microseconds; the database's time plus these
 	tenantTerm            // tenant
 	anyTenantTerm         // none
@@ -139,7 +142,7 @@ func (s *Store) names() *strings.Replacer {
 		"{minutes}", d.quote(o.Table+"_minutes"), "{workers}", d.quote(o.Table+"_workers"),
 		"{tenant}", d.quote(o.TenantName),
 		"{tenant type}", d.columnType(column{typ: o.TenantType}),
-		"{now}", d.now(), "{now+?}", d.after("?"),
+		"{now}", d.now(), "{now+?}", d.after("?"), "{clock}", d.subquery(d.now()),
 		"{dead_at}", d.exact("dead_at"), "{due_at}", d.exact("due_at"),
 		"{created_at}", d.exact("created_at"), "{name}", d.exact("name"),
 		"{started_at}", d.exact("started_at"), "{seen_at}", d.exact("seen_at"),

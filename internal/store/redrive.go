@@ -97,9 +97,9 @@ func (s *Store) redriveWaiting(
 		if err != nil {
 			return 0, err
 		}
+		due := gorm.Expr(s.engine.subquery(s.sql[afterTerm]), delays(ids, done, rate))
 		changed := s.where(db, []condition{s.withIDs(ids), still}).UpdateColumns(map[string]any{
-			"due_at":          gorm.Expr(s.sql[afterTerm], delays(ids, done, rate)),
-			"due_before_hold": nil, "updated_at": gorm.Expr(s.engine.now()),
+			"due_at": due, "due_before_hold": nil, "updated_at": gorm.Expr(s.engine.now()),
 		})
 		return changed.RowsAffected, changed.Error
 	}

@@ -23,7 +23,7 @@ STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.id;
 /*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */
 UPDATE `outbox` SET idempotency_key = NULL
 WHERE id = ? AND `tenant_id` = ? AND idempotency_key IS NOT NULL
-	AND CASE WHEN status = 'pending' AND expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE status END IN ('cancelled', 'expired');
+	AND (status IN ('cancelled', 'expired') OR status = 'pending' AND expires_at <= UTC_TIMESTAMP(6));
 
 -- name: existing
 /*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */

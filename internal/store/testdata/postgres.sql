@@ -83,7 +83,7 @@ SELECT CAST(array_agg(nextval(name)) AS text), statement_timestamp() FROM sequen
 -- name: releaseKey
 UPDATE "outbox" SET idempotency_key = NULL
 WHERE id = ? AND "tenant_id" = CAST(? AS text) AND idempotency_key IS NOT NULL
-	AND CASE WHEN status = 'pending' AND expires_at <= statement_timestamp() THEN 'expired' ELSE status END IN ('cancelled', 'expired');
+	AND (status IN ('cancelled', 'expired') OR status = 'pending' AND expires_at <= statement_timestamp());
 
 -- name: existing
 SELECT m.n, r.id, CAST(r.message_id AS text), CASE WHEN status = 'pending' AND expires_at <= statement_timestamp() THEN 'expired' ELSE status END
@@ -126,23 +126,23 @@ WHERE pg_relation_size('"outbox"') < 1024 * 1024;
 
 -- name: claim
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
@@ -157,30 +157,30 @@ WHERE id = ANY(ARRAY(
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
 -- name: claim, at most once
 UPDATE "outbox" SET 
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
@@ -195,30 +195,30 @@ WHERE id = ANY(ARRAY(
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
 -- name: claim, with a paused type
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
@@ -235,30 +235,30 @@ WHERE id = ANY(ARRAY(
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
 -- name: claim, until a time
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
@@ -273,30 +273,30 @@ WHERE id = ANY(ARRAY(
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
 -- name: claimIDs
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
@@ -306,30 +306,30 @@ WHERE id = ANY(ARRAY(
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
 -- name: claimIDs, at most once
 UPDATE "outbox" SET 
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(
 	SELECT id FROM "outbox"
@@ -339,8 +339,8 @@ WHERE id = ANY(ARRAY(
 ))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key;
 
@@ -397,30 +397,30 @@ WITH RECURSIVE walk(key, ids, taken, keys) AS (
 	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
 )
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
 WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
@@ -480,30 +480,30 @@ WITH RECURSIVE walk(key, ids, taken, keys) AS (
 	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
 )
 UPDATE "outbox" SET 
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
+	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
 WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
@@ -567,30 +567,30 @@ WITH RECURSIVE walk(key, ids, taken, keys) AS (
 	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
 )
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
 WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
@@ -651,30 +651,30 @@ WITH RECURSIVE walk(key, ids, taken, keys) AS (
 	WHERE w.taken < CAST(@limit AS integer) AND w.keys < 1000
 )
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp(),
-	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
+	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN NULL WHEN CAST(@blocks AS boolean) THEN true END
 WHERE id = ANY(ARRAY(SELECT unnest(ids) FROM walk))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
@@ -709,29 +709,29 @@ WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
 	SELECT unnest(ids) AS id FROM walk
 )
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(SELECT id FROM wanted))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
@@ -765,29 +765,29 @@ WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
 	SELECT unnest(ids) AS id FROM walk
 )
 UPDATE "outbox" SET 
-	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN (status = 'pending' AND expires_at <= statement_timestamp()) THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_category
+	last_error_category = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_category
 		WHEN status = 'processing' THEN 'outcome_unknown' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_code
+	last_error_code = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR (status = 'pending' AND expires_at <= statement_timestamp()) THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR (status = 'pending' AND expires_at <= (SELECT statement_timestamp())) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(SELECT id FROM wanted))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
@@ -823,29 +823,29 @@ WITH RECURSIVE walk(tenant, ids, taken, tenants) AS (
 	SELECT unnest(ids) AS id FROM walk
 )
 UPDATE "outbox" SET 
-	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN 'processing' WHEN expires_at <= statement_timestamp() THEN 'expired' ELSE 'failed' END,
-	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @token END,
-	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN @owner END,
-	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN statement_timestamp() + (@lease) * interval '1 microsecond' END,
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
-	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_category
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_code
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
 		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
-	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) OR expires_at <= statement_timestamp() THEN last_error_text END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
 	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
-		coalesce(history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
-			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner), '$[last - 7 to last]') END,
-	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN dead_at ELSE statement_timestamp() END,
-	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN attempts + 1 ELSE attempts END,
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
 	due_before_hold = NULL,
-	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > statement_timestamp())) THEN failing_since END,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
 	updated_at = statement_timestamp()
 WHERE id = ANY(ARRAY(SELECT id FROM wanted))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
 	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
-	CAST(extract(epoch FROM expires_at - statement_timestamp()) * 1000000 AS bigint), unknown_since,
-	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = to_jsonb(updated_at)
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
 	ordering_key,
 	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
@@ -973,8 +973,8 @@ UPDATE "outbox" AS r SET
 	status = o.status,
 	attempts = r.attempts - o.refund,
 	due_before_hold = CASE WHEN o.refund = 1 AND o.category IS NULL AND o.delay IS NOT NULL AND o.until IS NULL THEN r.due_at ELSE r.due_before_hold END,
-	due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE greatest(statement_timestamp() + o.delay * interval '1 microsecond',
-		timestamptz 'epoch' + o.until * interval '1 microsecond') END,
+	due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE (SELECT greatest(statement_timestamp() + o.delay * interval '1 microsecond',
+		timestamptz 'epoch' + o.until * interval '1 microsecond')) END,
 	lease_token = NULL,
 	lease_owner = NULL,
 	leased_until = NULL,
@@ -982,12 +982,12 @@ UPDATE "outbox" AS r SET
 	last_error_code = CASE WHEN o.refund = 1 AND o.category IS NULL THEN r.last_error_code ELSE o.code END,
 	last_error_text = CASE WHEN o.refund = 1 AND o.category IS NULL THEN r.last_error_text ELSE o.error_text END,
 	history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE jsonb_path_query_array(
-		coalesce(r.history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', r.attempts, 'status', o.status,
-			'category', o.category, 'code', o.code, 'owner', r.lease_owner), '$[last - 7 to last]') END,
+		coalesce(r.history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', r.attempts, 'status', o.status,
+			'category', o.category, 'code', o.code, 'owner', r.lease_owner)), '$[last - 7 to last]') END,
 	external_id = coalesce(o.external, r.external_id),
 	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
-	sent_at = CASE WHEN o.status = 'sent' THEN statement_timestamp() END,
-	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN statement_timestamp() END,
+	sent_at = CASE WHEN o.status = 'sent' THEN (SELECT statement_timestamp()) END,
+	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN (SELECT statement_timestamp()) END,
 	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
 	failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
@@ -1006,8 +1006,8 @@ UPDATE "outbox" AS r SET
 	status = o.status,
 	attempts = r.attempts - o.refund,
 	due_before_hold = CASE WHEN o.refund = 1 AND o.category IS NULL AND o.delay IS NOT NULL AND o.until IS NULL THEN r.due_at ELSE r.due_before_hold END,
-	due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE greatest(statement_timestamp() + o.delay * interval '1 microsecond',
-		timestamptz 'epoch' + o.until * interval '1 microsecond') END,
+	due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE (SELECT greatest(statement_timestamp() + o.delay * interval '1 microsecond',
+		timestamptz 'epoch' + o.until * interval '1 microsecond')) END,
 	lease_token = NULL,
 	lease_owner = NULL,
 	leased_until = NULL,
@@ -1015,12 +1015,12 @@ UPDATE "outbox" AS r SET
 	last_error_code = CASE WHEN o.refund = 1 AND o.category IS NULL THEN r.last_error_code ELSE o.code END,
 	last_error_text = CASE WHEN o.refund = 1 AND o.category IS NULL THEN r.last_error_text ELSE o.error_text END,
 	history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE jsonb_path_query_array(
-		coalesce(r.history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', r.attempts, 'status', o.status,
-			'category', o.category, 'code', o.code, 'owner', r.lease_owner), '$[last - 7 to last]') END,
+		coalesce(r.history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', r.attempts, 'status', o.status,
+			'category', o.category, 'code', o.code, 'owner', r.lease_owner)), '$[last - 7 to last]') END,
 	external_id = coalesce(o.external, r.external_id),
 	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
-	sent_at = CASE WHEN o.status = 'sent' THEN statement_timestamp() END,
-	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN statement_timestamp() END,
+	sent_at = CASE WHEN o.status = 'sent' THEN (SELECT statement_timestamp()) END,
+	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN (SELECT statement_timestamp()) END,
 	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
 	failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
@@ -1053,8 +1053,8 @@ UPDATE "outbox" AS r SET
 	last_error_code = NULL,
 	last_error_text = NULL,
 	history = CASE WHEN r.history IS NULL THEN NULL ELSE jsonb_path_query_array(
-		coalesce(r.history, '[]') || jsonb_build_object('at', statement_timestamp(), 'attempt', r.attempts, 'status', o.status,
-			'category', o.category, 'code', o.code, 'owner', r.lease_owner), '$[last - 7 to last]') END,
+		coalesce(r.history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', r.attempts, 'status', o.status,
+			'category', o.category, 'code', o.code, 'owner', r.lease_owner)), '$[last - 7 to last]') END,
 	external_id = coalesce(o.externals ->> CAST(r.id AS text), r.external_id),
 	sent_at = statement_timestamp(),
 	failing_since = NULL,
@@ -1086,7 +1086,7 @@ WITH o AS MATERIALIZED (
 UPDATE "outbox" AS r SET
 	status = 'pending',
 	attempts = 0,
-	due_at = statement_timestamp() + o.delay * interval '1 microsecond',
+	due_at = (SELECT statement_timestamp() + o.delay * interval '1 microsecond'),
 	dead_at = NULL,
 	blocks_key = NULL,
 	unknown_since = NULL,
@@ -1278,18 +1278,22 @@ DELETE FROM "outbox_lanes" WHERE topic = ? AND tenant_id <> '' AND refilled_at <
 -- name: takeTokens
 INSERT INTO "outbox_lanes" AS l (topic, tenant_id, note, reason, failures, opened, fence, updated_at, refilled_at,
 	granted, tokens, rate)
-SELECT ?, w.tenant, '', '', 0, 0, '', statement_timestamp(), statement_timestamp(), least(w.count, CAST(? AS bigint)),
-	1000000 * (CAST(? AS bigint) - least(w.count, CAST(? AS bigint))), CAST(? AS bigint)
-FROM json_to_recordset(CAST(? AS json)) AS w(tenant text, count bigint)
+SELECT @topic, w.tenant, '', '', 0, 0, '', statement_timestamp(), statement_timestamp(), least(w.count, CAST(@burst AS bigint)),
+	1000000 * (CAST(@burst AS bigint) - least(w.count, CAST(@burst AS bigint))), CAST(@thousandths AS bigint)
+FROM json_to_recordset(CAST(@wanted AS json)) AS w(tenant text, count bigint)
 ORDER BY w.tenant
 ON CONFLICT (topic, tenant_id) DO UPDATE SET
 	rate = excluded.rate,
 	granted = least(excluded.granted, least(excluded.tokens + 1000000 * excluded.granted, l.tokens + CAST(least(1e15,
-		CAST(? AS double precision) * greatest(extract(epoch FROM statement_timestamp() - l.refilled_at), 0) * 1000000) AS bigint)) / 1000000),
+		CAST(@rate AS double precision) * greatest(extract(epoch FROM excluded.refilled_at - l.refilled_at), 0)
+		* 1000000) AS bigint)) / 1000000),
 	tokens = least(excluded.tokens + 1000000 * excluded.granted, l.tokens + CAST(least(1e15,
-		CAST(? AS double precision) * greatest(extract(epoch FROM statement_timestamp() - l.refilled_at), 0) * 1000000) AS bigint)) - 1000000 * least(excluded.granted, least(excluded.tokens + 1000000 * excluded.granted, l.tokens + CAST(least(1e15,
-		CAST(? AS double precision) * greatest(extract(epoch FROM statement_timestamp() - l.refilled_at), 0) * 1000000) AS bigint)) / 1000000),
-	refilled_at = CASE WHEN l.refilled_at < (statement_timestamp() + (?) * interval '1 microsecond') THEN greatest(l.refilled_at, statement_timestamp()) ELSE statement_timestamp() END
+		CAST(@rate AS double precision) * greatest(extract(epoch FROM excluded.refilled_at - l.refilled_at), 0)
+		* 1000000) AS bigint)) - 1000000 * least(excluded.granted, least(excluded.tokens + 1000000 * excluded.granted, l.tokens + CAST(least(1e15,
+		CAST(@rate AS double precision) * greatest(extract(epoch FROM excluded.refilled_at - l.refilled_at), 0)
+		* 1000000) AS bigint)) / 1000000),
+	refilled_at = CASE WHEN l.refilled_at - excluded.refilled_at < (@slack) * interval '1 microsecond'
+		THEN greatest(l.refilled_at, excluded.refilled_at) ELSE excluded.refilled_at END
 RETURNING tenant_id, granted, tokens;
 
 -- name: rates
@@ -1403,7 +1407,21 @@ UNION ALL
 SELECT 'the sequence of the ids is behind the table, so Enqueue fails; run: SELECT setval(''' || sequence ||
 	''', (SELECT max(id) FROM "outbox"))'
 FROM i WHERE CASE WHEN has_sequence_privilege(sequence, 'USAGE, SELECT')
-	THEN coalesce(pg_sequence_last_value(sequence), 0) < (SELECT max(id) FROM "outbox") END;
+	THEN coalesce(pg_sequence_last_value(sequence), 0) < (SELECT max(id) FROM "outbox") END
+UNION ALL
+SELECT 'citus' FROM pg_extension WHERE extname = 'citus';
+
+-- name: citusObstacles
+WITH own AS (SELECT partmethod FROM pg_dist_partition WHERE logicalrelid = CAST('"outbox"' AS regclass))
+SELECT 'Citus commits this plain table after the distributed ones, so a crash loses messages; ' ||
+	'keep the outbox in a schema that citus_schema_distribute has distributed'
+WHERE NOT EXISTS (SELECT FROM own) AND EXISTS (SELECT FROM pg_dist_partition)
+UNION ALL
+SELECT 'Citus refuses claims on a table that is distributed by a column; keep the outbox in a distributed schema'
+FROM own WHERE partmethod <> 'n'
+UNION ALL
+SELECT 'this is a worker node of Citus, whose ids break the order of messages; connect to the coordinator'
+FROM pg_dist_local_group WHERE groupid <> 0;
 
 -- name: afterTerm
 (statement_timestamp() + (?) * interval '1 microsecond');

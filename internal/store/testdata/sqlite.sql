@@ -51,7 +51,7 @@ ON CONFLICT (`tenant_id`, idempotency_key) WHERE idempotency_key IS NOT NULL DO 
 -- name: releaseKey
 UPDATE `outbox` SET idempotency_key = NULL
 WHERE id = ? AND `tenant_id` = CAST(? AS text) AND idempotency_key IS NOT NULL
-	AND CASE WHEN status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE status END IN ('cancelled', 'expired');
+	AND (status IN ('cancelled', 'expired') OR status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'));
 
 -- name: existing
 SELECT m.n, r.id, CAST(r.message_id AS text), CASE WHEN status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE status END
@@ -1077,20 +1077,22 @@ DELETE FROM `outbox_lanes` WHERE topic = ? AND tenant_id <> '' AND refilled_at <
 -- name: takeTokens
 INSERT INTO `outbox_lanes` AS l (topic, tenant_id, note, reason, failures, opened, fence, updated_at, refilled_at,
 	granted, tokens, rate)
-SELECT ?, w.tenant, '', '', 0, 0, '', strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), min(w.count, ?), 1000000 * (? - min(w.count, ?)), ?
-FROM (SELECT value ->> 'tenant' AS tenant, value ->> 'count' AS count FROM json_each(?)) AS w
+SELECT @topic, w.tenant, '', '', 0, 0, '', strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), min(w.count, @burst),
+	1000000 * (@burst - min(w.count, @burst)), @thousandths
+FROM (SELECT value ->> 'tenant' AS tenant, value ->> 'count' AS count FROM json_each(@wanted)) AS w
 WHERE true
 ON CONFLICT (topic, tenant_id) DO UPDATE SET
 	rate = excluded.rate,
 	granted = min(excluded.granted, min(excluded.tokens + 1000000 * excluded.granted, coalesce(l.tokens +
-		CAST(? * max(julianday('now') - julianday(l.refilled_at), 0) * 86400e6 AS integer),
+		CAST(@rate * max(julianday('now') - julianday(l.refilled_at), 0) * 86400e6 AS integer),
 		excluded.tokens + 1000000 * excluded.granted)) / 1000000),
 	tokens = min(excluded.tokens + 1000000 * excluded.granted, coalesce(l.tokens +
-		CAST(? * max(julianday('now') - julianday(l.refilled_at), 0) * 86400e6 AS integer),
+		CAST(@rate * max(julianday('now') - julianday(l.refilled_at), 0) * 86400e6 AS integer),
 		excluded.tokens + 1000000 * excluded.granted)) - 1000000 * min(excluded.granted, min(excluded.tokens + 1000000 * excluded.granted, coalesce(l.tokens +
-		CAST(? * max(julianday('now') - julianday(l.refilled_at), 0) * 86400e6 AS integer),
+		CAST(@rate * max(julianday('now') - julianday(l.refilled_at), 0) * 86400e6 AS integer),
 		excluded.tokens + 1000000 * excluded.granted)) / 1000000),
-	refilled_at = CASE WHEN l.refilled_at < strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) THEN max(l.refilled_at, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END
+	refilled_at = CASE WHEN l.refilled_at < strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@slack) / 1e6))
+		THEN max(l.refilled_at, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END
 RETURNING tenant_id, granted, tokens;
 
 -- name: rates
