@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -92,6 +93,18 @@ func (s *statement) prepareUpsert() (up upsert, err error) {
 	}
 	up.stmt, err = s.with(on)
 	return up, err
+}
+
+// explain adds the way out to the error with which Citus refuses the marks.
+func (up upsert) explain(err error) error {
+	var server interface{ SQLState() string }
+	if len(up.marks) == 0 || !errors.As(err, &server) || server.SQLState() != "0A000" ||
+		!strings.Contains(err.Error(), "IMMUTABLE") {
+		return err
+	}
+	return fmt.Errorf("outbox: Citus does not support upserts of models that declare messages, "+
+		"which GORM also uses for Save and associations; create and update the rows in separate "+
+		"statements, or replace OutboxMessages with calls to Enqueue: %w", err)
 }
 
 // compareKeys prepares an upsert of SQLite, which has no variables. It has one writer at a time,
