@@ -1,0 +1,56 @@
+//go:build citus
+
+// Package citus runs the contract on a Citus cluster that the caller provides; see make test-citus.
+package citus
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/gorm-outbox/outbox/tests/internal/citus"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/stretchr/testify/require"
+	"gorm.io/driver/postgres"
+	"gorm.io/gorm"
+)
+
+const instructions = `These tests need a cluster of Citus 12 or later, and do not start one. Run
+
+	make test-citus OUTBOX_CITUS_DSN=postgres://user:password@coordinator:5432/database
+
+The database must have the extension citus, and the user must be allowed to create schemas.
+Each check creates a distributed schema named outbox_test_… and drops it afterwards.`
+
+func TestContract(t *testing.T) {
+	dsn := os.Getenv("OUTBOX_CITUS_DSN")
+	if dsn == "" {
+		t.Fatalf("OUTBOX_CITUS_DSN is not set. %s", instructions)
+	}
+	config, err := pgx.ParseConfig(dsn)
+	require.NoError(t, err, instructions)
+	admin := rig.OpenGorm(t, postgres.Open(dsn), gorm.Config{})
+	var group int
+	if err := admin.Raw("SELECT groupid FROM pg_dist_local_group").Row().Scan(&group); err != nil {
+		t.Fatalf("The database does not have Citus: %v. %s", err, instructions)
+	}
+	if group != 0 {
+		t.Fatalf("The server is a worker node, not the coordinator. %s", instructions)
+	}
+	rig.Contract(t, func(t testing.TB) gorm.Dialector {
+		if citus.IsUpsertCheck(t.Name()) {
+			t.Skip("Citus does not support upserts of models that declare messages")
+		}
+		schema := "outbox_test_" + strings.ToLower(rand.Text())
+		rig.Exec(t, admin, "CREATE SCHEMA "+schema)
+		t.Cleanup(func() { rig.Exec(t, admin, "DROP SCHEMA "+schema+" CASCADE") })
+		rig.Exec(t, admin, fmt.Sprintf("SELECT citus_schema_distribute('%s')", schema))
+		own := config.Copy()
+		own.RuntimeParams["search_path"] = schema
+		return postgres.New(postgres.Config{Conn: stdlib.OpenDB(*own)})
+	}, gorm.Config{})
+}

@@ -1,0 +1,167 @@
+package contract
+
+import (
+	"bytes"
+	"context"
+	"log"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+	"gorm.io/driver/postgres"
+	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
+)
+
+// citusStandIn gives plain PostgreSQL the parts of Citus's catalog that the outbox reads, as on a
+// coordinator without distributed tables. Its citus_schema_distribute only records the call.
+const citusStandIn = `
+INSERT INTO pg_extension (oid, extname, extowner, extnamespace, extrelocatable, extversion)
+VALUES (4000000000, 'citus', 10, 11, false, '14.0');
+CREATE TABLE pg_dist_partition (logicalrelid regclass, partmethod "char");
+CREATE TABLE pg_dist_local_group AS SELECT 0 AS groupid;
+CREATE TABLE distributed (name text);
+CREATE FUNCTION citus_schema_distribute(regnamespace) RETURNS void
+LANGUAGE sql AS 'INSERT INTO distributed VALUES (CAST($1 AS text))'`
+
+// logged returns what f writes to the default logger.
+func logged(f func()) string {
+	var out bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&out)
+	f()
+	return out.String()
+}
+
+func startProcessor(t *testing.T, db *gorm.DB) {
+	_, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"email": &rig.Mailbox{}},
+	})
+	require.NoError(t, err)
+}
+
+func TestCitusLayoutsThatCannotWorkAreReported(t *testing.T) {
+	dsn := rig.CreateDatabase(t)
+	admin := rig.OpenGorm(t, postgres.Open(dsn), gorm.Config{})
+	rig.Exec(t, admin, citusStandIn+"; CREATE TABLE orders ()")
+	for _, c := range []struct {
+		name, tables string
+		group        int
+		want         string
+	}{
+		// This comes first, so that the migration that creates the table has to warn.
+		{"plain beside distributed", "('orders', 'h')", 0, "a crash loses messages; keep the outbox in a schema"},
+		{"nothing distributed", "", 0, ""},
+		{"distributed schema", "('orders', 'h'), ('outbox', 'n')", 0, ""},
+		{"distributed by a column", "('outbox', 'h')", 0, "by a column; keep the outbox in a distributed schema"},
+		{"worker node", "('outbox', 'n')", 1, "connect to the coordinator"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			rig.Exec(t, admin, "UPDATE pg_dist_local_group SET groupid = ?", c.group)
+			rig.Exec(t, admin, "DELETE FROM pg_dist_partition")
+			if c.tables != "" {
+				rig.Exec(t, admin, "INSERT INTO pg_dist_partition VALUES "+c.tables)
+			}
+			requireWarning := func(f func()) {
+				t.Helper()
+				if out := logged(f); c.want == "" {
+					require.Empty(t, out)
+				} else {
+					require.Contains(t, out, c.want)
+					require.Equal(t, 1, strings.Count(out, "WARN"), out)
+				}
+			}
+			producer := rig.OpenGorm(t, postgres.Open(dsn), gorm.Config{})
+			requireWarning(func() { require.NoError(t, producer.Use(outbox.Plugin{})) })
+
+			dialector, statements := traced(t, dsn)
+			worker := rig.OpenGorm(t, dialector, gorm.Config{})
+			statements.take()
+			require.NoError(t, worker.Use(outbox.Plugin{SkipMigrate: true}))
+			require.Empty(t, statements.take(), "with SkipMigrate")
+			requireWarning(func() { startProcessor(t, worker) })
+		})
+	}
+}
+
+func TestPlainPostgresGetsNoQueryAboutCitus(t *testing.T) {
+	dsn := rig.Cluster(t).CreateSchema(t)
+	require.NoError(t, outbox.Plugin{}.Migrate(rig.OpenGorm(t, postgres.Open(dsn), gorm.Config{})))
+	dialector, statements := traced(t, dsn)
+	db := rig.OpenGorm(t, dialector, gorm.Config{})
+	statements.take()
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	sent := statements.take()
+	require.NotEmpty(t, sent)
+	for _, statement := range sent {
+		require.Contains(t, statement, "pg_attribute", "db.Use only reads the tables' columns")
+	}
+	require.Empty(t, logged(func() { startProcessor(t, db) }))
+	require.NotContains(t, strings.Join(statements.take(), "\n"), "pg_dist")
+}
+
+// parcel is a model that declares messages.
+type parcel struct{ ID, Weight int64 }
+
+// OutboxMessages declares one message for every change.
+func (parcel) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return []outbox.Message{rig.Mail("parcel")}, nil
+}
+
+func TestAnUpsertThatCitusRefusesNamesTheWayOut(t *testing.T) {
+	db := rig.OpenGorm(t, rig.PostgresSchema(t), gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	require.NoError(t, db.AutoMigrate(&parcel{}))
+	refuse := func(message string) {
+		rig.Exec(t, db, `CREATE OR REPLACE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql
+			AS $$BEGIN RAISE feature_not_supported USING MESSAGE = '`+message+`'; END$$`)
+	}
+	refuse("non-IMMUTABLE functions are not allowed in the RETURNING clause")
+	rig.Exec(t, db, "CREATE TRIGGER refuse BEFORE INSERT ON parcels EXECUTE FUNCTION refuse()")
+	upsert := func() error { return db.Clauses(clause.OnConflict{UpdateAll: true}).Create(&parcel{ID: 1}).Error }
+
+	err := upsert()
+	require.ErrorContains(t, err, "create and update the rows in separate statements")
+	require.Equal(t, "0A000", rig.SQLState(err))
+	require.NotContains(t, db.Create(&parcel{ID: 1}).Error.Error(), "Citus", "not an upsert")
+	refuse("something else is not supported")
+	require.NotContains(t, upsert().Error(), "Citus")
+}
+
+func TestMakeTestCitus(t *testing.T) {
+	rig.Long(t, "builds another test")
+	run := func(dsn string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), "make", "-C", "../..", "test-citus",
+			"FLAGS=-v -run TestContract/declared/^\\(creates\\|saves\\)", "OUTBOX_CITUS_DSN="+dsn)
+		cmd.Env = append(os.Environ(), "MAKEFLAGS=")
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	requireRefusal := func(dsn, reason string) {
+		t.Helper()
+		out, err := run(dsn)
+		require.Error(t, err, out)
+		require.Contains(t, out, reason)
+		require.Contains(t, out, "make test-citus OUTBOX_CITUS_DSN=")
+	}
+	requireRefusal("", "OUTBOX_CITUS_DSN is not set")
+	dsn := rig.CreateDatabase(t)
+	requireRefusal(dsn, "does not have Citus")
+
+	db := rig.OpenGorm(t, postgres.Open(dsn), gorm.Config{})
+	rig.Exec(t, db, citusStandIn)
+	out, err := run(dsn)
+	require.NoError(t, err, out)
+	require.Contains(t, out, "--- PASS: TestContract/declared/creates")
+	require.Contains(t, out, "--- SKIP: TestContract/declared/saves")
+	require.EqualValues(t, 1, rig.Count(t, db, "distributed"))
+	require.Zero(t, rig.Scalar[int](t, db, "SELECT count(*) FROM pg_tables WHERE tablename = 'outbox'"),
+		"the outbox was in the schema, which is dropped")
+
+	rig.Exec(t, db, "UPDATE pg_dist_local_group SET groupid = 1")
+	requireRefusal(dsn, "worker node")
+}
