@@ -1,0 +1,174 @@
+package mix
+
+import (
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/assert"
+)
+
+// config is everything that a seed decides.
+type config struct {
+	Seed        uint64
+	Disturbance string
+	Engine      string
+	SlowTable   bool // see slowLatency
+
+	// The plugin and the processors.
+	Fair, DeleteSent, Retention bool
+	Processes                   int
+	Scheduler                   bool // each process calls ProcessAll of a new processor, instead of Run
+	Deploys                     bool // processors are stopped and replaced every few seconds
+	WakeUps                     bool // the first process also enqueues
+	Senders, ClaimSize          int
+
+	// The disturbed topic.
+	AtMostOnce, Block, Breaker, Before bool
+	OwnSenders, PerTenant              int
+	OwnTimes                           bool // it has a Timeout and a Backoff of its own
+	Rate                               policy.Rate
+	Batch                              int // 0: one message per call
+	BatchWait                          time.Duration
+	Keyed, Group                       bool
+
+	// The messages and the provider.
+	Keys        bool // most of the regular messages have ordering keys
+	Scheduled   bool // the regular messages are all enqueued first, each for its time
+	BacklogKeys int  // the number of ordering keys in the backlog
+	OneTenant   bool // the backlog has a tenant of its own, instead of those of the regular messages
+	Huge        bool // a paused backlog exceeds the 1,000 records or keys that one claim reads
+	CallTime    time.Duration
+	WholeCalls  bool   // the provider refuses a whole call because of one message
+	Poison      string // what a poison payload causes
+}
+
+// pick draws one of the values. Each name has its own random numbers, so a new setting leaves the
+// others of a seed as they are.
+func pick[T any](seed uint64, name string, values ...T) T {
+	hash := fnv.New64a()
+	hash.Write([]byte(name))
+	return values[rand.New(rand.NewPCG(seed, hash.Sum64())).IntN(len(values))]
+}
+
+func draw(seed uint64) config {
+	oneIn := func(n int, name string) bool { return pick(seed, name, append(make([]bool, n-1), true)...) }
+	c := config{
+		Seed:        seed,
+		Disturbance: disturbances[seed%uint64(len(disturbances))].name,
+		Engine:      "postgres",
+		SlowTable:   oneIn(3, "slow table"),
+
+		Fair: oneIn(3, "fair"), DeleteSent: oneIn(5, "delete sent"), Retention: oneIn(4, "retention"),
+		Processes: pick(seed, "processes", 1, 1, 2),
+		Scheduler: oneIn(3, "scheduler"), Deploys: oneIn(4, "deploys"), WakeUps: oneIn(4, "wake-ups"),
+		Senders: pick(seed, "senders", 3, 8), ClaimSize: pick(seed, "claim size", 0, 0, 0, 16),
+
+		AtMostOnce: oneIn(4, "at most once"), Block: oneIn(3, "block"),
+		Breaker: oneIn(3, "breaker"), Before: oneIn(2, "before"), OwnTimes: oneIn(3, "own times"),
+		OwnSenders: pick(seed, "own senders", 0, 0, 4), PerTenant: pick(seed, "per tenant", 0, 0, 0, 2),
+		Rate: pick(seed, "rate", policy.Rate{}, policy.Rate{}, policy.Rate{}, policy.Rate{},
+			policy.Rate{PerSecond: 20, Burst: 5}, policy.Rate{PerSecond: 20, Burst: 5, PerTenant: true}),
+		Batch: pick(seed, "batch", 0, 0, 5, 30),
+
+		Keys: !oneIn(3, "keys"), Scheduled: oneIn(2, "scheduled"), Huge: oneIn(2, "huge"),
+		BacklogKeys: pick(seed, "backlog keys", 0, 0, 4, backlogSize/2),
+		OneTenant:   oneIn(3, "one tenant"),
+		CallTime:    pick(seed, "call time", 10*time.Millisecond, 200*time.Millisecond),
+		Poison:      pick(seed, "poison", "panic", "error", "500"),
+	}
+	if oneIn(8, "other engine") { // they take several times the CPU time
+		c.Engine = pick(seed, "engine", "sqlite", "mariadb", "mysql")
+	}
+	if c.Batch > 0 {
+		c.BatchWait = pick(seed, "batch wait", 0, 100*time.Millisecond)
+		c.Keyed, c.Group, c.WholeCalls = oneIn(3, "keyed"), oneIn(3, "group"), oneIn(3, "whole calls")
+	}
+	if adjust := c.disturbance().adjust; adjust != nil {
+		adjust(&c)
+	}
+	return c
+}
+
+const (
+	topic      = "events"
+	otherTopic = "other" // never disturbed; shares the senders unless the first has its own
+
+	poll     = time.Second
+	interval = 2 * time.Second // between two calls of ProcessAll
+	lease    = 90 * time.Second
+	cooldown = 2 * time.Second // the longest of the breaker
+	backoff  = 3 * time.Second // the longest, with jitter
+)
+
+func (c config) batchConfig() outbox.BatchConfig {
+	b := outbox.BatchConfig{Size: c.Batch, Wait: c.BatchWait, Keyed: c.Keyed}
+	if c.Group {
+		b.Group = func(d outbox.Delivery) string { return d.TenantID }
+	}
+	return b
+}
+
+func (c config) topicConfig(transport outbox.Transport, before outbox.Before) outbox.TopicConfig {
+	t := outbox.TopicConfig{
+		Transport: transport, AtMostOnce: c.AtMostOnce, Concurrency: c.OwnSenders,
+		PerTenant: c.PerTenant, Rate: c.Rate,
+	}
+	if c.Block {
+		t.OnDead = outbox.OnDeadBlock
+	}
+	if c.Breaker {
+		t.Breaker = policy.Breaker{Failures: 3, Cooldown: time.Second, MaxCooldown: cooldown}
+	}
+	if c.Before {
+		t.Before = before
+	}
+	if c.OwnTimes {
+		t.Timeout, t.Backoff = 30*time.Second, policy.Backoff{Base: time.Second, Max: 2 * time.Second}
+	}
+	return t
+}
+
+// notDrawn names the settings that the test leaves at their zero value, each with the reason, as in
+// "TopicConfig.Name": "why".
+var notDrawn = map[string]string{}
+
+func TestEverySettingIsDrawn(t *testing.T) {
+	drawn := map[string]bool{}
+	for seed := range uint64(seedsInAll) {
+		c := draw(seed)
+		for _, settings := range []any{c.topicConfig(outbox.TransportFunc(rig.Accept), outbox.Chain()), c.batchConfig()} {
+			v := reflect.ValueOf(settings)
+			for i := range v.NumField() {
+				name := v.Type().Name() + "." + v.Type().Field(i).Name
+				drawn[name] = drawn[name] || !v.Field(i).IsZero()
+			}
+		}
+	}
+	for name, set := range drawn {
+		assert.True(t, set || notDrawn[name] != "", "draw %s in config, or give the reason in notDrawn", name)
+	}
+	for name := range notDrawn {
+		set, exists := drawn[name]
+		assert.True(t, exists && !set, "remove %s from notDrawn", name)
+	}
+}
+
+// String lists the seed and the other fields that are set.
+func (c config) String() string {
+	var set []string
+	v := reflect.ValueOf(c)
+	for i := range v.NumField() {
+		if i == 0 || !v.Field(i).IsZero() {
+			set = append(set, fmt.Sprintf("%s:%+v", v.Type().Field(i).Name, v.Field(i)))
+		}
+	}
+	return strings.Join(set, " ")
+}

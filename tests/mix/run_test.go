@@ -1,0 +1,288 @@
+package mix
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// The regular messages come in waves. The backlog has its own type.
+const (
+	waves       = 3
+	waveSize    = 10
+	backlogSize = 40
+	hugeSize    = 1100
+
+	backlogTenant = "noisy"
+	backlogType   = "newsletter"
+)
+
+// run is one life of an application: its processes, its messages and their provider.
+type run struct {
+	*provider
+	db        *database
+	app       *gorm.DB // the operator's handle
+	processes []*process
+	running   sync.WaitGroup
+	all       []*message // in the order of their ids
+	began     time.Time
+}
+
+type process struct {
+	owner  string
+	handle *gorm.DB
+	client *client
+	stop   context.CancelFunc
+	calls  atomic.Int64
+}
+
+// withRun starts the processes on empty tables, and stops them after the scenario.
+func withRun(t *testing.T, c config, db *database, scenario func(*run)) {
+	r := &run{db: db, provider: &provider{
+		config: c, t: t, messages: map[int64]*message{}, callKeys: map[string]bool{},
+	}}
+	r.app, _ = db.connect(t, c)
+	rig.Exec(t, r.app, "DELETE FROM outbox")
+	rig.Exec(t, r.app, "DELETE FROM outbox_lanes")
+	defer func() {
+		for _, p := range r.processes {
+			p.stop()
+		}
+		r.running.Wait()
+		for _, problem := range r.problems[:min(len(r.problems), 5)] {
+			t.Error(problem)
+		}
+		if len(r.problems) > 5 {
+			t.Errorf("and %d more", len(r.problems)-5)
+		}
+	}()
+	for range c.Processes {
+		r.startProcess()
+	}
+	r.began = time.Now()
+	scenario(r)
+}
+
+func (r *run) startProcess() {
+	ctx, stop := context.WithCancel(context.Background())
+	p := &process{owner: fmt.Sprint("process-", len(r.processes)), stop: stop}
+	p.handle, p.client = r.db.connect(r.t, r.config)
+	r.processes = append(r.processes, p)
+	cfg := r.processorConfig(p)
+	r.running.Go(func() {
+		for ctx.Err() == nil && r.work(ctx, p, cfg) {
+		}
+	})
+}
+
+// work runs one processor until it is replaced, and reports whether it worked without an error.
+func (r *run) work(ctx context.Context, p *process, cfg outbox.ProcessorConfig) bool {
+	processor, err := outbox.NewProcessor(p.handle, cfg)
+	if !assert.NoError(r.t, err) {
+		return false
+	}
+	life := ctx
+	if r.Deploys {
+		var cancel context.CancelFunc
+		life, cancel = context.WithTimeout(ctx, 4*time.Second)
+		defer cancel()
+	}
+	if r.Scheduler {
+		processor.ProcessAll(life)
+		select {
+		case <-time.After(interval):
+		case <-ctx.Done():
+		}
+	} else {
+		err = processor.Run(life)
+	}
+	if ctx.Err() != nil {
+		return false
+	}
+	totals := processor.Totals()
+	return assert.NoError(r.t, err) && assert.Zero(r.t, totals.Lost+totals.Errors, "%v", totals)
+}
+
+func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
+	send := func(_ context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+		if p.client.killed.Load() {
+			return nil, net.ErrClosed
+		}
+		p.calls.Add(1)
+		return r.call(ds)
+	}
+	single := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+		results, err := send(ctx, []outbox.Delivery{d})
+		if err != nil {
+			return "", err
+		}
+		return "", results[0].Err
+	})
+	var transport outbox.Transport = single
+	if r.Batch > 0 {
+		var err error
+		transport, err = outbox.Batch(r.batchConfig(), send)
+		require.NoError(r.t, err)
+	}
+	cfg := outbox.ProcessorConfig{
+		Topics:      map[string]outbox.TopicConfig{topic: r.topicConfig(transport, r.before)},
+		Transports:  map[string]outbox.Transport{otherTopic: single},
+		Concurrency: r.Senders, BatchSize: r.ClaimSize, PollInterval: poll, Lease: lease,
+		Backoff: policy.Backoff{Base: 2500 * time.Millisecond, Max: 2500 * time.Millisecond},
+		Owner:   p.owner, Logger: slog.New(slog.DiscardHandler),
+	}
+	if r.Retention {
+		cfg.Retention = outbox.Retention{Sent: time.Second, Sink: func(tx *gorm.DB, _ []outbox.Record) error {
+			return tx.Exec("SELECT 1").Error
+		}}
+	}
+	return cfg
+}
+
+func (r *run) enqueue(ms ...*message) {
+	handle := r.app
+	if r.WakeUps {
+		handle = r.processes[len(r.processes)-1].handle
+	}
+	messages := make([]outbox.Message, len(ms))
+	for i, m := range ms {
+		messages[i] = m.Message
+	}
+	receipts := rig.Enqueue(r.t, handle, messages...)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, m := range ms {
+		m.id, m.due = receipts[i].ID, time.Now()
+		if m.ScheduledFor.After(m.due) {
+			m.due = m.ScheduledFor
+		}
+		for _, e := range r.all {
+			if m.OrderingKey != "" && e.OrderingKey == m.OrderingKey {
+				m.earlier = append(m.earlier, e)
+			}
+		}
+		r.messages[m.id] = m
+		r.all = append(r.all, m)
+	}
+}
+
+// waveTime returns when a wave is due. The waves alone never keep all senders busy.
+func (r *run) waveTime(wave int) time.Time {
+	const first = 2500 * time.Millisecond
+	return r.began.Add(first + time.Duration(wave)*max(first, 6*r.CallTime))
+}
+
+// wave returns the regular messages of a wave. Its last two are for the other topic.
+func (r *run) wave(wave int) []*message {
+	ms := make([]*message, waveSize)
+	for i := range ms {
+		m := &message{name: fmt.Sprintf("message %d of wave %d", i, wave), Message: outbox.Message{
+			Topic: topic, Type: "receipt", TenantID: fmt.Sprint("tenant-", i%3),
+			Recipient: fmt.Sprint("customer-", i), ScheduledFor: r.waveTime(wave),
+		}}
+		if r.Keys && i < 7 {
+			m.OrderingKey = fmt.Sprint("order-", i%3, "-", (i/6+wave/2)%2)
+		}
+		m.trait = pick(r.Seed, m.name, append(make([]trait, 12), flaky, deferred, unwanted, perishable)...)
+		if i >= waveSize-2 {
+			m.Topic, m.trait = otherTopic, plain
+		}
+		if !r.Before && (m.trait == deferred || m.trait == unwanted) {
+			m.trait = plain
+		}
+		if m.trait == perishable {
+			m.ExpiresAt = m.ScheduledFor.Add(time.Second)
+		}
+		ms[i] = m
+	}
+	return ms
+}
+
+// backlog returns the messages from..to-1 of the backlog, and marks those as bad that bad selects.
+func (r *run) backlog(from, to int, bad func(i int) bool) (ms []*message) {
+	for i := from; i < to; i++ {
+		m := &message{name: fmt.Sprint("backlog message ", i), backlog: true, bad: bad(i), Message: outbox.Message{
+			Topic: topic, Type: backlogType, TenantID: backlogTenant, Recipient: fmt.Sprint("reader-", i),
+		}}
+		if !r.OneTenant {
+			m.TenantID = fmt.Sprint("tenant-", i%2)
+		}
+		switch {
+		case i < backlogSize && r.BacklogKeys > 0:
+			m.OrderingKey = fmt.Sprint("list-", i%r.BacklogKeys)
+		case i >= backlogSize && r.Keys:
+			m.OrderingKey = fmt.Sprint("list-", i)
+		}
+		ms = append(ms, m)
+	}
+	return ms
+}
+
+// traffic enqueues the waves. It calls begin before the first is due, and during before each.
+func (r *run) traffic(begin func(*run), during func(*run, int)) {
+	for wave := 0; r.Scheduled && wave < waves; wave++ {
+		r.enqueue(r.wave(wave)...)
+	}
+	if begin != nil {
+		begin(r)
+	}
+	for wave := range waves {
+		time.Sleep(time.Until(r.waveTime(wave)))
+		if !r.Scheduled {
+			r.enqueue(r.wave(wave)...)
+		}
+		if during != nil {
+			during(r, wave)
+		}
+	}
+}
+
+// await waits until a condition holds for every message. It returns the first for which it does not
+// hold in time, or nil.
+func (r *run) await(within time.Duration, holds func(*message) bool) *message {
+	for deadline := time.Now().Add(within); ; time.Sleep(20 * time.Millisecond) {
+		i := 0
+		r.locked(func() { i = slices.IndexFunc(r.all, func(m *message) bool { return !holds(m) }) })
+		if i < 0 {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return r.all[i]
+		}
+	}
+}
+
+// mark changes the messages whose records match a condition.
+func (r *run) mark(change func(*message), where string, args ...any) (count int) {
+	var ids []int64
+	require.NoError(r.t, r.app.Table("outbox").Where(where, args...).Pluck("id", &ids).Error)
+	r.locked(func() {
+		for _, id := range ids {
+			change(r.messages[id])
+		}
+	})
+	return len(ids)
+}
+
+// fail ends the test because of a message, and adds what an operator would learn about it.
+func (r *run) fail(m *message, format string, args ...any) {
+	r.t.Helper()
+	why, err := outbox.Explain(r.app, m.id)
+	if err != nil {
+		why = err.Error()
+	}
+	r.t.Fatalf("%s\n%v: %s", fmt.Sprintf(format, args...), m, why)
+}
