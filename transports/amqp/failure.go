@@ -105,5 +105,5 @@ func unanswered(ctx context.Context) error {
 }
 
 func rejected(code string) error {
-	return &policy.Failure{Category: policy.CategoryRejected, Code: code}
+	return &policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: true}
 }

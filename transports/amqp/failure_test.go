@@ -61,7 +61,7 @@ func TestBrokersAnswers(t *testing.T) {
 			amqp.Config{
 				Exchange: "answers", RoutingKey: func(outbox.Delivery) string { return strings.Repeat("x", 256) },
 			},
-			policy.Failure{Category: policy.CategoryRejected, Code: "too_long"},
+			policy.Failure{Category: policy.CategoryRejected, Code: "too_long", Unattempted: true},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -24,7 +24,7 @@ func TestC110_ReservedQueues(t *testing.T) {
 		d := order
 		d.Topic = queue
 		f := failed(context.Background(), t, direct, d)
-		require.Equal(t, policy.Failure{Category: policy.CategoryRejected, Code: "bad_routing_key"}, f)
+		require.Equal(t, policy.Failure{Category: policy.CategoryRejected, Code: "bad_routing_key", Unattempted: true}, f)
 	}
 	_, arrived, err := ch.Get(private.Name, true)
 	require.NoError(t, err)

@@ -97,7 +97,7 @@ func TestC110_InternalTopics(t *testing.T) {
 		d.Topic, d.Type = topic, topic
 		for _, cfg := range []kafka.Config{{Client: client}, {Client: client, Topic: fromType}} {
 			f := failed(context.Background(), t, newTransport(t, cfg), d)
-			require.Equal(t, policy.Failure{Category: policy.CategoryRejected, Code: "bad_topic"}, f)
+			require.Equal(t, policy.Failure{Category: policy.CategoryRejected, Code: "bad_topic", Unattempted: true}, f)
 		}
 	}
 	require.Empty(t, produced.keys())

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/wire"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -37,7 +38,9 @@ func (t *Transport) record(d *outbox.Delivery, b *block) (*kgo.Record, error) {
 	}
 	topic := t.cfg.Topic(*d)
 	if strings.HasPrefix(topic, internalPrefix) {
-		return nil, rejected("bad_topic")
+		return nil, &policy.Failure{
+			Category: policy.CategoryRejected, Code: "bad_topic", Unattempted: true,
+		}
 	}
 	if !topicName(topic) {
 		return nil, operators("INVALID_TOPIC_EXCEPTION") // the code that the broker would return

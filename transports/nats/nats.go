@@ -185,5 +185,5 @@ func headerName(name string) bool {
 }
 
 func rejected(code string) error {
-	return &policy.Failure{Category: policy.CategoryRejected, Code: code}
+	return &policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: true}
 }

@@ -34,7 +34,7 @@ func TestC110_AMessageCannotCarryAServerCommand(t *testing.T) {
 			s, err := js.Stream(context.Background(), "ORDERS")
 			require.NoError(t, err)
 			require.Equal(t, uint64(1), s.CachedInfo().State.Msgs, "the message has purged the stream")
-			require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: "bad_subject"}, sent)
+			require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: "bad_subject", Unattempted: true}, sent)
 		})
 	}
 }
@@ -63,7 +63,7 @@ func TestC110_ReservedSubjects(t *testing.T) {
 				require.NoError(t, err)
 				return
 			}
-			require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: "bad_subject"}, err)
+			require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: "bad_subject", Unattempted: true}, err)
 		})
 	}
 }

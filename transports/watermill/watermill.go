@@ -124,7 +124,9 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	m.SetContext(ctx)
 	topic := t.cfg.Topic(d)
 	if !allowed(topic) {
-		return "", &policy.Failure{Category: policy.CategoryRejected, Code: "bad_topic"}
+		return "", &policy.Failure{
+			Category: policy.CategoryRejected, Code: "bad_topic", Unattempted: true,
+		}
 	}
 	select {
 	case t.inside <- struct{}{}:

@@ -209,7 +209,7 @@ func TestC110_ReservedTopics(t *testing.T) {
 			require.Equal(t, 1, published, topic)
 			continue
 		}
-		require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: "bad_topic"}, err, topic)
+		require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: "bad_topic", Unattempted: true}, err, topic)
 		require.Zero(t, published, topic)
 	}
 }

@@ -103,7 +103,7 @@ func (c cloud) exchange(
 	request, err := c.request(sent.Watch(ctx), credentials, ms)
 	if err != nil { // unexpected: credentials and message are already validated
 		return nil, &policy.Failure{
-			Category: policy.CategoryRejected, Code: "request",
+			Category: policy.CategoryRejected, Code: "request", Unattempted: true,
 			Err: errors.New("whatsapp: cannot build the request"),
 		}
 	}

@@ -49,7 +49,9 @@ func Encode(f Format, d outbox.Delivery) (w Wire, err error) {
 }
 
 func formatError(cause error) error {
-	return &policy.Failure{Category: policy.CategoryRejected, Code: "format_error", Err: cause}
+	return &policy.Failure{
+		Category: policy.CategoryRejected, Code: "format_error", Unattempted: true, Err: cause,
+	}
 }
 
 // FormatFunc is a function that implements [Format].
@@ -168,7 +170,7 @@ func encode(v any) ([]byte, error) {
 func timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
 func refused(code string) error {
-	return &policy.Failure{Category: policy.CategoryRejected, Code: code}
+	return &policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: true}
 }
 
 func badPayload() error {

@@ -135,7 +135,7 @@ func requireFailure(t *testing.T, f wire.Format, d outbox.Delivery, category pol
 	require.Zero(t, w)
 	failure, ok := policy.AsFailure(err)
 	require.True(t, ok)
-	require.Equal(t, policy.Failure{Category: category, Code: code}, failure)
+	require.Equal(t, policy.Failure{Category: category, Code: code, Unattempted: category == policy.CategoryRejected}, failure)
 	require.Equal(t, policy.Permanent, policy.Classify(err))
 	require.NotContains(t, err.Error(), "s3cret")
 }
@@ -260,7 +260,7 @@ func TestErrorsOfAFormatArePermanent(t *testing.T) {
 		err  error
 		want policy.Failure
 	}{
-		"plain":   {unfit, policy.Failure{Category: policy.CategoryRejected, Code: "format_error", Err: unfit}},
+		"plain":   {unfit, policy.Failure{Category: policy.CategoryRejected, Code: "format_error", Unattempted: true, Err: unfit}},
 		"failure": {policy.Failure{Category: policy.CategoryNetwork}, policy.Failure{Category: policy.CategoryNetwork}},
 	} {
 		format := wire.FormatFunc(func(outbox.Delivery) (wire.Wire, error) { return wire.Wire{}, c.err })

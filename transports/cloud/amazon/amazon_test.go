@@ -196,7 +196,7 @@ func TestOneBadMessageSparesItsNeighbours(t *testing.T) {
 				{Err: &policy.Failure{Category: policy.CategoryRejected, Code: "InvalidMessageContents"}},
 				{ExternalID: "id-of-2"},
 				{Err: &policy.Failure{Category: policy.CategoryNetwork, Code: "InternalError", OutcomeUnknown: true}},
-				{Err: &policy.Failure{Category: policy.CategoryRejected, Code: "bad_header"}},
+				{Err: &policy.Failure{Category: policy.CategoryRejected, Code: "bad_header", Unattempted: true}},
 			}, results)
 			require.Len(t, s.calls, 1)
 		})
@@ -293,7 +293,7 @@ func TestHeaders(t *testing.T) {
 			require.NoError(t, err)
 			continue
 		}
-		require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: c.code}, err)
+		require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: c.code, Unattempted: true}, err)
 	}
 }
 

@@ -213,7 +213,7 @@ func TestBatch(t *testing.T) {
 	rejected := map[int]string{4: "InvalidArgument", 6: "bad_header"}
 	for i, r := range results {
 		if code := rejected[i]; code != "" {
-			require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: code}, r.Err)
+			require.Equal(t, &policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: code == "bad_header"}, r.Err)
 			continue
 		}
 		require.Equal(t, outbox.BatchResult{ExternalID: "id-of-" + strconv.Itoa(i)}, r)

@@ -30,7 +30,7 @@ func (s *sender) SendBatch(
 		}
 		body, err := encode(e)
 		if err != nil {
-			results[i].Err = &policy.Failure{Category: policy.CategoryRejected, Code: "encode"}
+			results[i].Err = unsendable("encode")
 			continue
 		}
 		bodies = append(bodies, body)
@@ -42,7 +42,7 @@ func (s *sender) SendBatch(
 	}
 	body, err := json.Marshal(bodies)
 	if err != nil {
-		return nil, &policy.Failure{Category: policy.CategoryRejected, Code: "encode"}
+		return nil, unsendable("encode")
 	}
 	var said batchAnswer
 	if err := s.post(ctx, s.url+"/batch", outbox.BatchKey(keys), body, &said); err != nil {

@@ -127,7 +127,7 @@ func (s *sender) Send(ctx context.Context, e email.Email) (string, error) {
 	}
 	body, err := encode(e)
 	if err != nil {
-		return "", &policy.Failure{Category: policy.CategoryRejected, Code: "encode"}
+		return "", unsendable("encode")
 	}
 	var said struct{ ID string }
 	err = s.post(ctx, s.url, e.ProviderKey, body, &said)
@@ -138,9 +138,7 @@ func (s *sender) Send(ctx context.Context, e email.Email) (string, error) {
 func usable(e email.Email) error {
 	switch {
 	case e.ProviderKey == "" || len(e.ProviderKey) > maxKey || !visibleASCII(e.ProviderKey):
-		return &policy.Failure{
-			Category: policy.CategoryRejected, Code: "invalid_idempotency_key",
-		}
+		return unsendable("invalid_idempotency_key")
 	case !e.UnknownSince.IsZero() && time.Since(e.UnknownSince) > KeyWindow:
 		return &policy.Failure{
 			Category: policy.CategoryIdempotencyConflict, Class: policy.Permanent,
@@ -157,7 +155,7 @@ func (s *sender) post(ctx context.Context, url, key string, body []byte, said an
 		a.traced(ctx), http.MethodPost, url, bytes.NewReader(body),
 	)
 	if err != nil {
-		return &policy.Failure{Category: policy.CategoryRejected, Code: "request"}
+		return unsendable("request")
 	}
 	// Without GetBody, net/http reports a broken connection as an error. With GetBody and an
 	// Idempotency-Key it would silently repeat the request, and one attempt would be two.
@@ -174,4 +172,9 @@ func (s *sender) post(ctx context.Context, url, key string, body []byte, said an
 	}
 	defer response.Body.Close()
 	return a.answer(ctx, response, said)
+}
+
+// unsendable returns the failure for an email that is rejected without a request.
+func unsendable(code string) error {
+	return &policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: true}
 }

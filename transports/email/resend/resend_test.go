@@ -161,7 +161,7 @@ func TestSendRefusesKeys(t *testing.T) {
 		_, err := newSender(t, p.URL).Send(context.Background(), e)
 		requireFailure(
 			t, err, policy.Permanent,
-			policy.Failure{Category: policy.CategoryRejected, Code: "invalid_idempotency_key"},
+			policy.Failure{Category: policy.CategoryRejected, Code: "invalid_idempotency_key", Unattempted: true},
 		)
 	}
 	e := message()

@@ -62,7 +62,7 @@ func unwritable(err error) error {
 	if errors.Is(err, errLongHeader) {
 		return &policy.Failure{Category: policy.CategoryTemplate, Code: "header_too_long"}
 	}
-	return &policy.Failure{Category: policy.CategoryRejected, Code: "encode"}
+	return &policy.Failure{Category: policy.CategoryRejected, Code: "encode", Unattempted: true}
 }
 
 // enhanced matches the enhanced status code (RFC 3463) at the beginning of a reply.

@@ -72,5 +72,5 @@ func Delivery(body []byte, attributes map[string]string) outbox.Delivery {
 
 // Rejected returns the failure for a message that the provider never accepts.
 func Rejected(code string) error {
-	return &policy.Failure{Category: policy.CategoryRejected, Code: code}
+	return &policy.Failure{Category: policy.CategoryRejected, Code: code, Unattempted: true}
 }
