@@ -116,7 +116,7 @@ func (b *batched) Send(ctx context.Context, d Delivery) (string, error) {
 func (b *batched) SendBatch(ctx context.Context, ds []Delivery) (results []BatchResult) {
 	claims := make([]*store.Claim, len(ds))
 	for i := range claims {
-		claims[i] = &store.Claim{ID: int64(i)}
+		claims[i] = &store.Claim{ID: int64(i), Attempt: 1}
 	}
 	send := func(ctx context.Context, claims []*store.Claim) ([]batch.Result, error) {
 		part := make([]Delivery, len(claims))

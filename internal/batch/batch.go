@@ -92,23 +92,21 @@ type search struct {
 	accepted bool // the provider has accepted a message
 }
 
-// sampleFirst sends messages that keep failing. If the sample meets an outage, the others share its
-// failure, so that an outage costs one call per attempt, as it does without a search.
+// sampleFirst sends messages that keep failing. If the call of the sample fails as a whole, the
+// others share its failure, so that an outage costs one call per attempt, as without a search.
 func (s *search) sampleFirst(all []int) {
 	samples := failingSamples
 	if s.last {
 		samples = lastSamples
 	}
 	rest, last := s.sample(all, samples)
-	answer := policy.AnswerOf(last.Err).Provider
-	outage := answer == policy.ProviderFails || last.Call != 0 && answer != policy.ProviderWorks
+	outage := last.Call != 0 && policy.Classify(last.Err) != policy.Permanent
 	switch {
 	case s.accepted:
 		s.halve(rest) // if a message makes its call hang, there is no time after that call
-	case s.ctx.Err() == nil && (limited(last.Err) || outage && !s.last):
+	case s.ctx.Err() == nil && outage && (limited(last.Err) || !s.last):
 		f := policy.FailureOf(last.Err)
 		f.OutcomeUnknown, f.Err = false, nil // the provider has not seen these
-		last.Call = s.calls
 		s.fail(rest, &f)
 	default:
 		s.send(rest)

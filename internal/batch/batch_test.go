@@ -104,6 +104,21 @@ func TestAMessageThatSharesTheFailureOfASampleHasAKnownOutcome(t *testing.T) {
 	}), 1)
 }
 
+func TestTheOwnFailureOfASampleDelaysNoOtherMessage(t *testing.T) {
+	claims := make([]*store.Claim, 100)
+	for i := range claims {
+		claims[i] = &store.Claim{ID: int64(i), Attempt: 3, MaxAttempts: 16}
+	}
+	full := &policy.Failure{Category: policy.CategoryNetwork, RetryAfter: time.Minute}
+	results := Sender{Send: func(_ context.Context, part []*store.Claim) (results []Result, _ error) {
+		for _, c := range part {
+			results = append(results, Result{Err: map[bool]error{true: full}[c.ID > 0]})
+		}
+		return results, nil
+	}}.Deliver(t.Context(), claims)
+	require.NoError(t, results[0].Err)
+}
+
 func TestARefusedAccountCostsFewCalls(t *testing.T) {
 	tr := trial{err: refusal, bad: everyone, claim: store.Claim{Attempt: 1}}
 	results, _ := tr.deliver(t.Context())
