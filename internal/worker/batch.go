@@ -70,17 +70,15 @@ func (a *attempt) callBatch() []Verdict {
 
 // sendPart makes one call. It has a goroutine of its own, so that the search for a bad message
 // continues after a runtime.Goexit.
-func (a *attempt) sendPart(ctx context.Context, part []*store.Claim) ([]batch.Result, error) {
-	var results []batch.Result
-	var err error
+func (a *attempt) sendPart(ctx context.Context, cs []*store.Claim) (rs []batch.Result, err error) {
 	done := make(chan error)
-	go a.sender.protect(ctx, part[0], "transport", func() {
-		results, err = a.shared.cfg.SendBatch(ctx, part)
+	go a.sender.protect(ctx, cs[0], "transport", func() {
+		rs, err = a.shared.cfg.SendBatch(ctx, cs)
 	}, func(stopped error) { done <- stopped })
 	if stopped := <-done; stopped != nil {
 		return nil, stopped
 	}
-	return results, err
+	return rs, err
 }
 
 // judgeAll returns the verdicts on messages whose transport has not returned. err is our own.

@@ -168,14 +168,13 @@ func (k *courier) add(all *outcome, o outcome, goesOn bool) {
 	}
 }
 
-// report reports the concluded attempts, each at most once.
+// report reports the next concluded attempt, at most once.
 func (k *courier) report() {
-	for k.reported < len(k.reports) {
-		r := &k.reports[k.reported]
-		k.reported++
-		k.sender.report(r.outcome.claim.ctx, r.outcome, r.verdict, r.took)
-		k.sender.endAttempt(r.outcome.claim, r.verdict, r.took)
+	r := k.reports[k.reported]
+	k.reports[k.reported] = report{} // or it would keep the payload in memory
+	if k.reported++; k.reported == len(k.reports) {
+		k.reports, k.reported = k.reports[:0], 0
 	}
-	clear(k.reports)
-	k.reports, k.reported = k.reports[:0], 0
+	k.sender.report(r.outcome.claim.ctx, r.outcome, r.verdict, r.took)
+	k.sender.endAttempt(r.outcome.claim, r.verdict, r.took)
 }

@@ -8,26 +8,15 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// refusals tracks, for each topic, whether the provider seems to refuse every message. It sees only
-// the attempts of this worker.
-type refusals struct{ topics sync.Map }
-
-// of returns the streak of a topic.
-func (r *refusals) of(topic string) *streak {
-	s, ok := r.topics.Load(topic)
-	if !ok {
-		s, _ = r.topics.LoadOrStore(topic, &streak{})
-	}
-	return s.(*streak)
-}
-
-// streak describes the failures of a topic since the provider last accepted a message.
+// streak describes the failures of a topic since the provider last accepted a message, and so
+// whether it seems to refuse every message. It sees only the attempts of this worker.
 type streak struct {
 	accepting atomic.Bool // the last attempt succeeded, so the next success needs no lock
 
 	mu       sync.Mutex
 	refusals policy.Refusals
 	began    time.Time // first failure after a success; zero: nothing has succeeded yet
+	logged   time.Time // time of the last line about the account
 }
 
 // accepted ends the streak.
@@ -35,6 +24,17 @@ func (s *streak) accepted() {
 	if !s.accepting.Load() {
 		s.accepting.Store(true)
 	}
+}
+
+// logDue reports whether to log a fault of the account now. It allows one line a minute, because
+// every message of the topic gets the same refusal.
+func (s *streak) logDue() (due bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if due = time.Since(s.logged) >= outageLogEvery; due {
+		s.logged = time.Now()
+	}
+	return due
 }
 
 // failed adds a failed attempt, and reports whether it is a refusal that should be retried.

@@ -12,9 +12,17 @@ import (
 // sender calls transports, and judges and reports the results.
 type sender struct {
 	shared   *shared
-	inFlight *flights // separate, so that its timer does not keep the worker alive
-	accounts accountFaults
-	uncoded  atomic.Bool // the hint about errors without a code was logged
+	inFlight *flights           // separate, so that its timer does not keep the worker alive
+	streaks  map[string]*streak // by topic
+	uncoded  atomic.Bool        // the hint about errors without a code was logged
+}
+
+func newSender(c *shared) *sender {
+	streaks := map[string]*streak{}
+	for topic := range c.cfg.Topics {
+		streaks[topic] = &streak{}
+	}
+	return &sender{shared: c, inFlight: &flights{byID: map[int64]flight{}}, streaks: streaks}
 }
 
 // report reports an attempt to OnEvent and to the log.
@@ -26,7 +34,7 @@ func (s *sender) report(ctx context.Context, o outcome, v Verdict, took time.Dur
 	if o.attempt != nil {
 		s.shared.notify(ctx, o.event(EventAttempted))
 	}
-	if (v.Category.Account() || v.spared) && s.accounts.due(c.Topic) {
+	if (v.Category.Account() || v.spared) && s.streaks[c.Topic].logDue() {
 		text := "outbox: the provider refused the account; the topic's messages are waiting"
 		switch {
 		case v.spared:
