@@ -136,7 +136,7 @@ func TestMakeTestCitus(t *testing.T) {
 	rig.Long(t, "builds another test")
 	run := func(dsn string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "make", "-C", "../..", "test-citus",
-			"FLAGS=-v -run TestContract/declared/^\\(creates\\|saves\\)", "OUTBOX_CITUS_DSN="+dsn)
+			"FLAGS=-v -run TestContractOnCitus/declared/^\\(creates\\|saves\\)", "OUTBOX_CITUS_DSN="+dsn)
 		cmd.Env = append(os.Environ(), "MAKEFLAGS=")
 		out, err := cmd.CombinedOutput()
 		return string(out), err
@@ -156,8 +156,8 @@ func TestMakeTestCitus(t *testing.T) {
 	rig.Exec(t, db, citusStandIn)
 	out, err := run(dsn)
 	require.NoError(t, err, out)
-	require.Contains(t, out, "--- PASS: TestContract/declared/creates")
-	require.Contains(t, out, "--- SKIP: TestContract/declared/saves")
+	require.Contains(t, out, "--- PASS: TestContractOnCitus/declared/creates")
+	require.Contains(t, out, "--- SKIP: TestContractOnCitus/declared/saves")
 	require.EqualValues(t, 1, rig.Count(t, db, "distributed"))
 	require.Zero(t, rig.Scalar[int](t, db, "SELECT count(*) FROM pg_tables WHERE tablename = 'outbox'"),
 		"the outbox was in the schema, which is dropped")

@@ -26,7 +26,7 @@ const instructions = `These tests need a cluster of Citus 12 or later, and do no
 The database must have the extension citus, and the user must be allowed to create schemas.
 Each check creates a distributed schema named outbox_test_… and drops it afterwards.`
 
-func TestContract(t *testing.T) {
+func TestContractOnCitus(t *testing.T) {
 	dsn := os.Getenv("OUTBOX_CITUS_DSN")
 	if dsn == "" {
 		t.Fatalf("OUTBOX_CITUS_DSN is not set. %s", instructions)
