@@ -17,8 +17,8 @@ import (
 // Immutable lists the functions that a write may call anywhere. A test compares it with pg_proc.
 var Immutable = []string{"jsonb_path_query_array", "jsonb_typeof", "width_bucket"}
 
-// UpsertChecks lists the checks of the contract that cannot pass on Citus, because they upsert
-// models that declare messages.
+// UpsertChecks lists the checks of the contract that upsert models that declare messages, which
+// Citus refuses. make test-citus skips them.
 var UpsertChecks = []string{
 	"declared/saves", "declared/associations", "declared/conflicts", "declared/upserts",
 	"declared/conflicts_of_a_unique_key", "declared/conflicts_of_a_key_in_another_form",
