@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	refusal = &policy.Failure{Category: policy.CategoryRejected, Code: "403"}
-	down    = &policy.Failure{Category: policy.CategoryNetwork, Code: "503"}
-	lost    = &policy.Failure{Category: policy.CategoryNetwork, OutcomeUnknown: true}
-	plain   = errors.New("cannot decode")
+	refusal  = &policy.Failure{Category: policy.CategoryRejected, Code: "403"}
+	down     = &policy.Failure{Category: policy.CategoryNetwork, Code: "503"}
+	lost     = &policy.Failure{Category: policy.CategoryNetwork, OutcomeUnknown: true}
+	errPlain = errors.New("cannot decode")
 )
 
 // trial is a batch of 100 messages with the ids 0 to 99. A call with a bad one fails with err.
@@ -55,7 +55,7 @@ func (tr *trial) deliver(ctx context.Context) (results []Result, sent int) {
 
 // If the bad message is the sample, it looks like an outage, and the next attempt finds it.
 func TestABadMessageIsFoundWhereverItIs(t *testing.T) {
-	for _, err := range []error{refusal, down, lost, plain} {
+	for _, err := range []error{refusal, down, lost, errPlain} {
 		late := 0
 		for bad := range int64(100) {
 			tr := trial{err: err, bad: func(id int64) bool { return id == bad }}
@@ -79,7 +79,7 @@ func TestABadMessageIsFoundWhereverItIs(t *testing.T) {
 
 func TestAnOutageCostsOneCallForEachAttempt(t *testing.T) {
 	limit := &policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: time.Second}
-	for _, err := range []error{down, lost, plain, limit} {
+	for _, err := range []error{down, lost, errPlain, limit} {
 		tr := trial{err: err, bad: everyone}
 		for attempt := 1; attempt < 16; attempt++ {
 			tr.claim.Attempt = attempt
@@ -158,7 +158,7 @@ func TestWhatMayHaveBeenSentIsNotSentAgain(t *testing.T) {
 		"keyed":                 {trial{Sender: keyed, claim: failing, err: lost}, 3},
 		"keyed repeat":          {trial{Sender: keyed, claim: repeat, err: down}, 1},
 		"keyed repeat, refused": {trial{Sender: keyed, claim: repeat, err: refusal}, 1},
-		"at most once":          {trial{Sender: Sender{AtMostOnce: true}, claim: failing, err: plain}, 3},
+		"at most once":          {trial{Sender: Sender{AtMostOnce: true}, claim: failing, err: errPlain}, 3},
 		"not yet recorded":      {trial{claim: failing, err: lost}, 3},
 	} {
 		tt.bad = func(id int64) bool { return id == 7 }
