@@ -53,7 +53,7 @@ type StatusConfig struct {
 func StatusHandler(cfg StatusConfig) (http.Handler, error) {
 	var err error
 	if cfg.Username == "" || cfg.Password == "" {
-		err = errors.New("Username or Password is empty")
+		err = errors.New("both Username and Password are required")
 	}
 	want := credentials(cfg.Username, cfg.Password)
 	reports := provider.Reports{

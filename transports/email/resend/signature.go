@@ -32,7 +32,7 @@ type signingKey []byte
 // parseSecrets decodes secrets, which consist of "whsec_" and base64. Its errors do not quote them.
 func parseSecrets(secrets []string) ([]signingKey, error) {
 	if len(secrets) == 0 {
-		return nil, errors.New("Secrets is empty")
+		return nil, errors.New("no secret is set in Secrets")
 	}
 	var problems []error
 	keys := make([]signingKey, len(secrets))
