@@ -169,7 +169,7 @@ func drillPerson(r *rig.Rig, page *browser.Page, home string) {
 	page.Click("Delete content")
 	require.Contains(page, page.Text("h1"), "Delete the content of "+strconv.Itoa(left))
 	page.Click("Delete content")
-	require.Contains(page, page.Text("main"), "lost")
+	require.Contains(page, page.Text("main"), "been redacted")
 	require.Zero(page, r.Count(person))
 	require.Equal(page, left, r.Count("redacted_at IS NOT NULL"))
 }
