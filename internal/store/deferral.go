@@ -106,7 +106,8 @@ func (s *Store) restorePart(db *gorm.DB, part []int64) (locked []int64, err erro
 		_, ok := slices.BinarySearch(free, id)
 		return ok
 	})
-	return locked, s.where(db, []condition{s.withIDs(free)}).UpdateColumns(map[string]any{
+	terms[0] = s.withIDs(free) // outside a transaction, a worker may have claimed some by now
+	return locked, s.where(db, terms).UpdateColumns(map[string]any{
 		"due_at": gorm.Expr("due_before_hold"), "due_before_hold": nil,
 	}).Error
 }

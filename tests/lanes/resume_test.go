@@ -2,12 +2,15 @@ package lanes
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/faultypool"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
+	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 	"gorm.io/gorm/clause"
 )
@@ -93,4 +96,30 @@ func TestLanes_AnInterruptedResumeLosesNothing(t *testing.T) {
 		require.False(t, resumed)
 		require.Equal(t, 3, rig.Drain(t, db, &rig.Mailbox{}).Sent)
 	})
+}
+
+// A deferred record can become due by itself, and be claimed while Resume is about to restore it.
+// On PostgreSQL, Resume holds no lock between its statements.
+func TestLanes_ResumeLeavesAClaimedRecordAlone(t *testing.T) {
+	db := rig.NewPostgres(t, gorm.Config{})
+	lane := deferAll(t, db, 3)
+	pool, err := db.DB()
+	require.NoError(t, err)
+	claimed := 0
+	operator := rig.OpenGorm(t, postgres.New(postgres.Config{Conn: &faultypool.Pool{
+		DB: pool,
+		Around: func(statement string, _ []any, run func() error) error {
+			if strings.Contains(statement, `"due_at"=due_before_hold`) {
+				rig.Exec(t, db, "UPDATE outbox SET due_at = created_at WHERE id = 1")
+				claimed += rig.Drain(t, db, &rig.Mailbox{}).Sent
+			}
+			return run()
+		},
+	}}), gorm.Config{})
+	require.NoError(t, operator.Use(outbox.Plugin{}))
+
+	_, err = outbox.Resume(operator, lane)
+	require.NoError(t, err)
+	require.Equal(t, 1, claimed)
+	require.Equal(t, 2, rig.Drain(t, db, &rig.Mailbox{}).Sent)
 }
