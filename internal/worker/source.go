@@ -14,6 +14,9 @@ type source struct {
 	ordered bool
 	since   time.Time // only for lookBack: the records due from this time
 	until   time.Time // to that one
+
+	// took, if set, receives the duration of the claim. It stays as it is if none was allowed.
+	took *time.Duration
 }
 
 func (s source) compare(other source) int {
