@@ -125,9 +125,11 @@ func floodQueues(c config) bool {
 	return c.Scheduler || c.Group || c.PerTenant == 0 && (!c.Fair || c.BacklogKeys > 0)
 }
 
-// slowClaims reports whether claiming and releasing the backlog takes as long as sending it. With
-// AtMostOnce, a claim takes only one message for each free sender.
-func slowClaims(c config) bool { return c.AtMostOnce && c.SlowTable }
+// slowClaims reports whether claiming and releasing the backlog takes as long as sending it. It does
+// if each claim is slow and takes only a few messages.
+func slowClaims(c config) bool {
+	return c.SlowTable && (c.AtMostOnce || c.ClaimSize > 0 || c.Rate.PerSecond > 0 && !c.Rate.PerTenant)
+}
 
 func slowDown(r *run) {
 	r.setRate(0.2)

@@ -194,7 +194,7 @@ func (r *run) waited(m *message) time.Duration {
 }
 
 // maxRetries is how many attempts a good message may lose because it shares calls with bad ones.
-const maxRetries = 6
+const maxRetries = 8
 
 // allowance returns how long a message may wait that the disturbance does not affect.
 func (r *run) allowance(m *message, normal baseline) time.Duration {
@@ -207,9 +207,9 @@ func (r *run) allowance(m *message, normal baseline) time.Duration {
 	if r.Breaker && m.Topic == topic {
 		allowed += time.Duration(d.outage) * (cooldown + poll + r.idle())
 	}
-	retries := min(m.retries(), maxRetries)
+	retries := min(m.failed, maxRetries)
 	for _, e := range m.earlier {
-		retries += min(e.retries(), maxRetries)
+		retries += min(e.failed, maxRetries)
 	}
 	return allowed + time.Duration(retries)*(backoff+poll+r.idle()+r.CallTime)
 }

@@ -37,7 +37,7 @@ type message struct {
 
 	inCall       bool
 	overtaken    bool      // a later message of its key has been in a call
-	failed       int       // the last attempt in which a call failed for it
+	failed       int       // the last attempt that failed calls explain
 	unknown      int       // calls whose outcome the processor cannot know
 	undivided    bool      // one of those is repeated whole, or never; see outbox.Batch
 	keyMayChange bool      // its call had a message that can expire; see outbox.BatchKey
@@ -58,15 +58,6 @@ func (m *message) done() bool {
 	// A processor counts the time to expiry from before its claim, so it may give up that much sooner.
 	expired := !m.ExpiresAt.IsZero() && time.Until(m.ExpiresAt) < 2*latency+slowLatency
 	return m.copies > 0 || m.withdrawn || expired
-}
-
-// retries returns how many retries the failed calls of the message explain. From its third attempt,
-// a batch sends one message first, and the others fail with it without a call.
-func (m *message) retries() int {
-	if m.failed >= 2 {
-		return m.failed + 2
-	}
-	return m.failed
 }
 
 // provider receives the calls of all processes, and checks each as it arrives.
@@ -137,6 +128,9 @@ func (p *provider) call(ds []outbox.Delivery) (results []outbox.BatchResult, err
 			} else if results[i].Err != nil {
 				p.noteFailure(m, ds[i], results[i].Err)
 			}
+		}
+		if err != nil && len(ds) == 1 && ds[0].Attempt >= 3 && p.Batch > 0 {
+			p.noteFailedSample(ms[0])
 		}
 	})
 	time.Sleep(p.CallTime)
@@ -214,15 +208,25 @@ func (p *provider) noteFailure(m *message, d outbox.Delivery, err error) {
 		unknown && p.AtMostOnce
 }
 
+// noteFailedSample counts a failure for the messages that may be in a batch with the sample. From the
+// third attempt, a batch sends one message alone first, and the others fail with it without a call.
+func (p *provider) noteFailedSample(sample *message) {
+	for _, m := range p.messages {
+		if m != sample && m.failed >= 2 && (m.copies == 0 || m.unknown > 0 && p.callError == nil) {
+			m.failed++
+		}
+	}
+}
+
 func (p *provider) checkDelivery(m *message, d outbox.Delivery) {
 	now := time.Now()
-	attempts := 1 + m.retries()
+	attempts := 1 + m.failed
 	if m.orphaned {
 		attempts++
 	}
 	switch {
 	case d.Attempt > attempts && !m.bad:
-		p.problem("isolation: %v is at attempt %d, but its last failed call was in attempt %d", m, d.Attempt, m.failed)
+		p.problem("isolation: %v is at attempt %d, but failed calls explain only %d", m, d.Attempt, m.failed)
 	case now.Before(m.due.Add(-time.Millisecond)): // the precision of SQLite
 		p.problem("schedule: %v is sent %v early", m, m.due.Sub(now))
 	case !m.ExpiresAt.IsZero() && now.After(m.ExpiresAt.Add(p.halving())):
