@@ -242,24 +242,7 @@ func TestSecurity_RolesNeedFewRights(t *testing.T) {
 
 	require.Zero(t, mustCount(t)(outbox.ReleaseLeases(operator, "nobody")))
 
-	const insert = "INSERT INTO outbox SELECT * FROM outbox"
-	for statement, roles := range map[string][]*gorm.DB{
-		"SELECT payload FROM outbox":           {app, hooks, operator},
-		"SELECT recipient FROM outbox":         {app, hooks, operator},
-		"UPDATE outbox SET recipient = 'x'":    {app, worker, hooks, operator},
-		"UPDATE outbox SET payload = '1'":      {app, worker, hooks, operator},
-		"UPDATE outbox SET topic = 'x'":        {app, worker, hooks, operator},
-		"UPDATE outbox SET status = 'pending'": {app, hooks},
-		"DELETE FROM outbox":                   {app, worker, hooks},
-		insert:                                 {worker, hooks, operator},
-		"ALTER TABLE outbox ADD COLUMN x int":  {app, worker, hooks, operator},
-	} {
-		for _, role := range roles {
-			require.ErrorContains(t, role.Exec(statement).Error, "42501", statement)
-		}
-	}
-	_, err = outbox.List(operator, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
-	require.ErrorContains(t, err, "42501")
+	requireNoFurtherPrivileges(t, app, worker, hooks, operator)
 
 	require.Regexp(t, `RunRetention[^;]*DELETE[^;]*outbox_processed[^;]*outbox_lanes`, string(blocks[0][1]))
 	r.Exec("GRANT DELETE ON outbox_processed TO shop_hooks; GRANT SELECT, INSERT, UPDATE ON outbox_lanes TO shop_hooks")
@@ -309,4 +292,25 @@ func TestSecurity_AnAnswerOfAnySizeIsCut(t *testing.T) {
 	}
 	require.Less(t, log.Len(), 4096)
 	require.NotContains(t, log.String(), `\u001b`)
+}
+
+func requireNoFurtherPrivileges(t *testing.T, app, worker, hooks, operator *gorm.DB) {
+	const insert = "INSERT INTO outbox SELECT * FROM outbox"
+	for statement, roles := range map[string][]*gorm.DB{
+		"SELECT payload FROM outbox":           {app, hooks, operator},
+		"SELECT recipient FROM outbox":         {app, hooks, operator},
+		"UPDATE outbox SET recipient = 'x'":    {app, worker, hooks, operator},
+		"UPDATE outbox SET payload = '1'":      {app, worker, hooks, operator},
+		"UPDATE outbox SET topic = 'x'":        {app, worker, hooks, operator},
+		"UPDATE outbox SET status = 'pending'": {app, hooks},
+		"DELETE FROM outbox":                   {app, worker, hooks},
+		insert:                                 {worker, hooks, operator},
+		"ALTER TABLE outbox ADD COLUMN x int":  {app, worker, hooks, operator},
+	} {
+		for _, role := range roles {
+			require.ErrorContains(t, role.Exec(statement).Error, "42501", statement)
+		}
+	}
+	_, err := outbox.List(operator, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
+	require.ErrorContains(t, err, "42501")
 }
