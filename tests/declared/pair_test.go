@@ -230,10 +230,11 @@ func (p *pair) apart(name string, test func(p *pair)) {
 	})
 }
 
-var database = regexp.MustCompile(`test_\d+_\d+|near 'RETURNING .*`)
+var database = regexp.MustCompile(`test_\d+_\d+|near 'RETURNING .*|at row \d+$`)
 
 // text returns an error without the name of the database, and without the RETURNING clause that a
-// syntax error quotes, to which the plugin may add columns.
+// syntax error quotes, to which the plugin may add columns. It also omits MySQL's count of the
+// rows that it had scanned, which is lower for a statement that is restricted to the locked keys.
 func text(err error) string { return database.ReplaceAllString(fmt.Sprint(err), "") }
 
 // silent is the end of the name of a statement that skips the hooks.
