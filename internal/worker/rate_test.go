@@ -121,3 +121,22 @@ func TestRoundsContinueAtTheFloor(t *testing.T) {
 		require.Zero(t, round(t.Context()).Claimed)
 	})
 }
+
+// The hold ends after the claim that it has stopped, and before the caller asks why.
+func TestAHoldThatHasJustEndedIsADelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeStore()
+		f.add("orders", 1)
+		f.setLane(store.Lane{
+			LaneID: store.LaneID{Topic: "orders"}, Lane: policy.Lane{Reason: policy.HoldRateLimited, Left: time.Second},
+		})
+		w, began := New(testConfig().complete(), f), time.Now()
+		require.Zero(t, w.RunOnce(t.Context()).Claimed)
+		elapse(2 * time.Second)
+		_, wait := w.Delays(began)
+		require.Positive(t, wait)
+		held, wait := w.Delays(time.Now())
+		require.False(t, held)
+		require.Zero(t, wait)
+	})
+}

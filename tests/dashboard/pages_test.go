@@ -141,7 +141,7 @@ func TestDatabases(t *testing.T) {
 			require.NotEmpty(t, page.Text("h1"), name)
 		}
 		page.Visit(home)
-		require.Contains(t, page.Text("main"), "7 min")
+		require.Regexp(t, `Longest wait\s+([7-9]|\d\d) min`, page.Text("main"), "seven minutes, and the time of this test")
 		require.Contains(t, page.Text("main"), "20 messages failed or were rejected")
 		page.Visit(fmt.Sprint(home, "messages/81"))
 		require.Contains(t, page.Text("main"), "template/missing_variable")

@@ -37,6 +37,6 @@ func TestC119_ADrainGoesOnAfterSQLiteWasBusy(t *testing.T) {
 		rig.Pass(100 * time.Millisecond)
 		require.NoError(t, tx.Rollback().Error)
 	}
-	r.Await("all are sent", func() bool { return r.Count("sent_at IS NULL") == 0 })
+	rig.AwaitZero(t, "all are sent", func() int { return r.Count("sent_at IS NULL") })
 	require.Len(t, box.Deliveries(), messages, "no message is delivered twice")
 }

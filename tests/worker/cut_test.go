@@ -66,15 +66,19 @@ func (b *backlog) requireLive(stop func() bool) {
 	b.Helper()
 	const limit = int((20*cutPoll + 2*time.Second) / rig.Tick)
 	sent, idle := b.sent.Load(), 0
-	b.Await("the end of a drain", func() bool {
-		b.Helper()
-		if now := b.sent.Load(); now != sent || b.claimable() == 0 {
-			sent, idle = now, 0
-		}
-		idle++
-		require.Less(b, idle, limit, "records are due and nothing is sent")
-		return stop()
-	})
+	for stopped := false; !stopped; {
+		before := sent
+		b.Await("progress of a drain", func() bool {
+			b.Helper()
+			if now := b.sent.Load(); now != sent || b.claimable() == 0 {
+				sent, idle = now, 0
+			}
+			idle++
+			require.Less(b, idle, limit, "records are due and nothing is sent")
+			stopped = stop()
+			return stopped || sent > before
+		})
+	}
 }
 
 // cutCase is how a worker claims.
