@@ -89,7 +89,6 @@ func TestFewCallsOfBeforeRunAtOnce(t *testing.T) {
 		}
 		cfg := batchConfig(Topic{Before: before, Batch: Batch{Size: 100}})
 		s := New(cfg.complete(), f).RunOnce(t.Context())
-		require.Equal(t, 20, most)
 		require.Equal(t, 12*20, s.Sent, "in half of the timeout")
 		unasked := 0
 		for _, r := range f.snapshot() {
@@ -99,5 +98,6 @@ func TestFewCallsOfBeforeRunAtOnce(t *testing.T) {
 		}
 		require.GreaterOrEqual(t, unasked, 400-14*20)
 		elapse(time.Second)
+		require.Equal(t, 20, most)
 	})
 }

@@ -46,8 +46,8 @@ func (c *checker) checkFacts() {
 	}
 }
 
-// replay judges one update of a record and adds it to the record's story. There are three kinds: a claim, a claim that
-// closes the record instead, and the outcome of a claim.
+// replay judges one update of a record and adds it to the record's story. There are four kinds: a claim, a claim that
+// closes the record instead, the outcome of a claim, and the storing of a keyed call by the holder of the lease.
 func (c *checker) replay(w Write) {
 	s := c.stories[w.Record]
 	if s == nil {
@@ -74,9 +74,15 @@ func (c *checker) replay(w Write) {
 		c.taken(s, w)
 	case w.Token == "" && len(s.claims) > 0:
 		c.decided(s, w, by)
+	case len(s.claims) > 0 && s.claims[len(s.claims)-1].keptBy(w):
 	default:
 		c.violated("message %d: %s made a %s record %s in no way there is", w.Record, w.Writer, w.WasStatus, w.Status)
 	}
+}
+
+// keptBy reports whether an update is by the worker that made the claim, and leaves the claim as it is.
+func (c *claim) keptBy(w Write) bool {
+	return w.Writer == c.Writer && w.Token == c.Token && w.Status == c.Status && w.Attempts == c.Attempts
 }
 
 // taken judges a claim, or what a claim closes: nobody else may hold a lease.
