@@ -315,8 +315,9 @@ func TestSchema_MigrateRepairsAnOlderTable(t *testing.T) {
 				}
 				for _, statement := range damage {
 					if db.Name() == "mysql" {
-						if strings.Contains(statement, " WHERE ") || strings.HasSuffix(statement, "_failing") {
-							continue // MySQL has no partial indexes
+						if strings.Contains(statement, " WHERE ") || strings.HasSuffix(statement, "_failing") ||
+							strings.HasSuffix(statement, "_recent") {
+							continue // MySQL has no partial indexes, and _recent is opt-in
 						}
 						for _, column := range []string{"ordering_key", "sent_at"} { // open_key is computed from them
 							statement = strings.Replace(statement, "DROP COLUMN "+column, "DROP COLUMN open_key, DROP COLUMN "+column, 1)
