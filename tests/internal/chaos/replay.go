@@ -161,7 +161,12 @@ var categories = map[Outcome]string{Refused: "network", Panicked: "panic", Timed
 // checkOutcome holds what a worker wrote against what its transport did.
 func (c *checker) checkOutcome(claim *claim) {
 	w, d := claim.outcome, claim.delivered
+	by := c.writes[claim.Writer]
+	shares := d == nil && by != nil && c.sampleFailed(claim)
 	if w == nil {
+		if shares {
+			by.maybeShared++
+		}
 		return
 	}
 	fits := false
@@ -170,8 +175,12 @@ func (c *checker) checkOutcome(claim *claim) {
 		fits = d == nil
 	case w.Status == outbox.StatusSent:
 		fits = d != nil && d.Outcome == Accepted && d.ID == w.External
+	case d == nil && w.Code == "still_running":
+		fits = true
 	case d == nil:
-		fits = w.Code == "still_running"
+		if fits = shares && w.Status != outbox.StatusRejected; fits {
+			by.shared++
+		}
 	case w.Category == "timeout" || w.Category == "outcome_unknown": // a transport that took too long may end otherwise
 		late := w.Category == "timeout" || d.Ended.Sub(claim.At) >= c.Timeout ||
 			w.Code == "timeout" && w.At.Sub(claim.At) >= c.Timeout // stopped before its transport returned
@@ -184,6 +193,23 @@ func (c *checker) checkOutcome(claim *claim) {
 			w.Writer, w.Status,
 			w.Category, w.Code, w.Attempts, d)
 	}
+}
+
+// sampleFailed reports whether a retry may have failed without a call of its own, because another
+// retry of the same claim statement was sent as the sample of their batch, and was not accepted.
+func (c *checker) sampleFailed(of *claim) bool {
+	if of.Attempts < 2 {
+		return false
+	}
+	for _, s := range c.stories {
+		for _, other := range s.claims {
+			d := other.delivered
+			if other.Token == of.Token && other.Attempts >= 2 && d != nil && d.Outcome != Accepted {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkCounts holds what a worker counted against what the table says of it. A count may fall short where the worker
@@ -203,7 +229,8 @@ func (c *checker) checkCounts(l Life) {
 			c.violated("%s reported %d attempts as %s, and wrote %d", l.Worker, n, status, written)
 		}
 	}
-	if attempts != table.delivered && l.Report.Unnoted == 0 {
+	uncalled := attempts - table.delivered - table.shared
+	if (uncalled < 0 || uncalled > table.maybeShared) && l.Report.Unnoted == 0 {
 		c.violated("%s reported %d attempts, and made %d", l.Worker, attempts, table.delivered)
 	}
 	if l.Report.Rounds == nil {
