@@ -1,6 +1,8 @@
 package chaos
 
 import (
+	"slices"
+
 	"github.com/gorm-outbox/outbox"
 )
 
@@ -195,21 +197,13 @@ func (c *checker) checkOutcome(claim *claim) {
 	}
 }
 
-// sampleFailed reports whether a retry may have failed without a call of its own, because another
-// retry of the same claim statement was sent as the sample of their batch, and was not accepted.
+// sampleFailed reports whether a retry may have failed without a call of its own: while its worker
+// held the claim, it sent another retry, the sample of their batch, which was not accepted.
 func (c *checker) sampleFailed(of *claim) bool {
-	if of.Attempts < 2 {
-		return false
-	}
-	for _, s := range c.stories {
-		for _, other := range s.claims {
-			d := other.delivered
-			if other.Token == of.Token && other.Attempts >= 2 && d != nil && d.Outcome != Accepted {
-				return true
-			}
-		}
-	}
-	return false
+	return of.Attempts > 1 && slices.ContainsFunc(c.Deliveries, func(d Delivery) bool {
+		during := !d.Begun.Before(of.At) && (of.outcome == nil || !d.Begun.After(of.outcome.At))
+		return d.Worker == of.Writer && d.Attempt > 1 && d.Outcome != Accepted && during
+	})
 }
 
 // checkCounts holds what a worker counted against what the table says of it. A count may fall short where the worker
