@@ -55,7 +55,7 @@ type checker struct {
 // tally is what the table says of one worker.
 type tally struct {
 	claims, closed, released, delivered int
-	shared, maybeShared                 int // attempts that got the failure of a sample; the same without a written outcome
+	shared, maybeShared                 int // attempts that failed without a call; the same without a written outcome
 	outcomes                            map[outbox.Status]int
 }
 

@@ -164,7 +164,7 @@ var categories = map[Outcome]string{Refused: "network", Panicked: "panic", Timed
 func (c *checker) checkOutcome(claim *claim) {
 	w, d := claim.outcome, claim.delivered
 	by := c.writes[claim.Writer]
-	shares := d == nil && by != nil && c.sampleFailed(claim)
+	shares := d == nil && by != nil && (c.sampleFailed(claim) || c.timedOutBeforeCall(claim))
 	if w == nil {
 		if shares {
 			by.maybeShared++
@@ -204,6 +204,16 @@ func (c *checker) sampleFailed(of *claim) bool {
 		during := !d.Begun.Before(of.At) && (of.outcome == nil || !d.Begun.After(of.outcome.At))
 		return d.Worker == of.Writer && d.Attempt > 1 && d.Outcome != Accepted && during
 	})
+}
+
+// timedOutBeforeCall reports whether an attempt may have used up its timeout while it stored its keyed
+// call. Without a written outcome, that is assumed only of a worker that was stopped.
+func (c *checker) timedOutBeforeCall(of *claim) bool {
+	if w := of.outcome; w != nil {
+		return w.Code == "timeout" && w.At.Sub(of.At) >= c.Timeout
+	}
+	life := c.lives[of.Writer]
+	return life != nil && anyOverlaps(life.Stopped, of.Writer, of.At, of.Until)
 }
 
 // checkCounts holds what a worker counted against what the table says of it. A count may fall short where the worker
