@@ -12,11 +12,11 @@ import (
 // whether it seems to refuse every message. It sees only the attempts of this worker.
 type streak struct {
 	accepting atomic.Bool // the last attempt succeeded, so the next success needs no lock
+	logged    interval    // a fault of the account, which every message of the topic meets
 
 	mu       sync.Mutex
 	refusals policy.Refusals
 	began    time.Time // first failure after a success; zero: nothing has succeeded yet
-	logged   time.Time // time of the last line about the account
 }
 
 // accepted ends the streak.
@@ -24,17 +24,6 @@ func (s *streak) accepted() {
 	if !s.accepting.Load() {
 		s.accepting.Store(true)
 	}
-}
-
-// logDue reports whether to log a fault of the account now. It allows one line a minute, because
-// every message of the topic gets the same refusal.
-func (s *streak) logDue() (due bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if due = time.Since(s.logged) >= outageLogEvery; due {
-		s.logged = time.Now()
-	}
-	return due
 }
 
 // failed adds a failed attempt, and reports whether it is a refusal that should be retried.

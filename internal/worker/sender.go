@@ -34,7 +34,7 @@ func (s *sender) report(ctx context.Context, o outcome, v Verdict, took time.Dur
 	if o.attempt != nil {
 		s.shared.notify(ctx, o.event(EventAttempted))
 	}
-	if (v.Category.Account() || v.spared) && s.streaks[c.Topic].logDue() {
+	if (v.Category.Account() || v.spared) && s.streaks[c.Topic].logged.due(outageLogEvery) {
 		text := "outbox: the provider refused the account; the topic's messages are waiting"
 		switch {
 		case v.spared:

@@ -17,14 +17,11 @@ func TestAClaimOfThePastEndsBeforeAGivenTime(t *testing.T) {
 		for range 4 {
 			rig.Enqueue(t, db, rig.Mail("x"))
 		}
-		s, err := store.New(db.Name(), store.Options{
-			Table: "outbox", TenantName: "tenant_id", TenantType: "text", Record: outbox.Record{},
-		})
-		require.NoError(t, err)
+		q := queueOf(t, db, false)
 		noon := time.Now().UTC().Truncate(24 * time.Hour).Add(-12 * time.Hour)
 		for id := range 4 {
 			require.NoError(t, db.Model(&outbox.Record{}).Where("id = ?", id+1).
-				UpdateColumn("due_at", s.Time(noon.Add(time.Duration(id)*time.Hour))).Error)
+				UpdateColumn("due_at", q.Time(noon.Add(time.Duration(id)*time.Hour))).Error)
 		}
 		for _, atMostOnce := range []bool{false, true} {
 			r := store.ClaimRequest{
@@ -34,15 +31,15 @@ func TestAClaimOfThePastEndsBeforeAGivenTime(t *testing.T) {
 			if atMostOnce {
 				r.From, r.Until = time.Time{}, noon.Add(time.Hour)
 			}
-			found, err := s.On(db).Claim(t.Context(), r)
+			found, err := q.Claim(t.Context(), r)
 			require.NoError(t, err)
 			require.Len(t, found, 1)
 			require.Equal(t, map[bool]int64{false: 2, true: 1}[atMostOnce], found[0].ID)
 		}
-		now, err := s.On(db).Now(t.Context())
+		now, err := q.Now(t.Context())
 		require.NoError(t, err)
 		require.WithinDuration(t, time.Now(), now, time.Minute)
-		_, lanes, err := s.On(db).TopicsWithWork(t.Context(), nil)
+		_, lanes, err := q.TopicsWithWork(t.Context(), nil)
 		require.NoError(t, err)
 		require.Empty(t, lanes)
 	})
