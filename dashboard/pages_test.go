@@ -90,6 +90,18 @@ func TestTheHeadlineCountsWhatNobodyPaused(t *testing.T) {
 	require.Contains(t, text, "email: stopped because the provider is failing; next try at")
 }
 
+// One viewer's page reads the lanes, and another viewer pauses a topic before that page is complete.
+func TestAChangeDuringAQueryIsShown(t *testing.T) {
+	h, db := open(t, Options{})
+	enqueue(t, db, 1, outbox.Message{Topic: "email"})
+	early := h.ask(db, h.overview.begin())
+	early.at = time.Now().Add(time.Hour) // fresh for the whole test
+	w := request(h, http.MethodPost, "/pause", url.Values{"topic": {"email"}, "note": {"new templates"}})
+	require.Equal(t, http.StatusSeeOther, w.Code)
+	h.overview.add(early)
+	require.Contains(t, pageText(get(t, h, "/lanes")), "new templates")
+}
+
 // A refresh must not move a button under the mouse, so regions that refresh have only links and
 // forms that ask first.
 func TestNothingThatChangesIsRefreshed(t *testing.T) {

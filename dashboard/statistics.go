@@ -27,6 +27,7 @@ type statistics struct {
 	mu      sync.Mutex // guards the fields below
 	last    snapshot
 	samples []sample // oldest first
+	changed bool     // expire was called since the last query began
 }
 
 // snapshot is one answer of the database.
@@ -55,7 +56,7 @@ type sample struct {
 func (h *Handler) stats(ctx context.Context) (snapshot, error) {
 	h.overview.asking.Lock()
 	defer h.overview.asking.Unlock()
-	last := h.overview.latest()
+	last := h.overview.begin()
 	if time.Since(last.at) < fresh {
 		return last, last.err
 	}
@@ -66,6 +67,14 @@ func (h *Handler) stats(ctx context.Context) (snapshot, error) {
 	now.at = time.Now()
 	h.overview.add(now)
 	return now, now.err
+}
+
+// begin returns the last answer to a caller that may replace it.
+func (s *statistics) begin() snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changed = false
+	return s.last
 }
 
 // latest returns the last answer, of any age.
@@ -86,14 +95,20 @@ func (s *statistics) history() []sample {
 func (s *statistics) expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.last.at, s.last.dead.until = time.Time{}, time.Time{}
+	s.changed = true
+	s.last.expire()
 }
+
+func (s *snapshot) expire() { s.at, s.dead.until = time.Time{}, time.Time{} }
 
 // add keeps an answer. It becomes a sample if the last one is old enough.
 func (s *statistics) add(now snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = now
+	if s.changed { // during the query, which may have missed the change
+		s.last.expire()
+	}
 	n := len(s.samples)
 	if now.err != nil || n > 0 && now.at.Sub(s.samples[n-1].at) < sampleInterval-fresh {
 		return
