@@ -148,7 +148,8 @@ func checkBeforeFails(t *testing.T, db *gorm.DB) {
 	}}
 	requireSummary(t, outbox.Summary{Claimed: 4, Sent: 1, Retried: 3}, once(t, db, cfg))
 	require.Equal(t, []string{"works"}, kinds(rec.Deliveries()))
-	require.EqualValues(t, 1, late.Load())
+	require.Eventually(t, func() bool { return late.Load() == 1 }, waitLimit, time.Millisecond,
+		"the context of Before ends, although the worker does not wait for it to return")
 	for i, category := range []string{"panic", "timeout", "unknown"} {
 		r := records(t, db)[i]
 		require.Equal(t, outbox.StatusPending, r.Status)
