@@ -44,7 +44,7 @@ type Answer struct {
 	// Provider is the provider's health.
 	Provider ProviderState
 	// Wait is how long to hold the lane for ProviderLimits, or how long until the message is
-	// retried for ProviderNotAsked.
+	// retried for ProviderNotAsked. It is zero for a failure with RetryAlone.
 	Wait time.Duration
 	// Scope says whether the topic's or the tenant's lane is affected.
 	Scope Scope
@@ -62,7 +62,9 @@ func AnswerOf(err error) Answer {
 		a.Provider = ProviderWorks
 	case f.Unattempted:
 		a.Provider = ProviderNotAsked
-		a.Wait = max(f.RetryAfter, 0)
+		if !f.RetryAlone { // or a probe would pass its own wait on to the lane
+			a.Wait = max(f.RetryAfter, 0)
+		}
 	case category == CategoryRateLimited && f.RetryAfter > 0 && !f.RetryAlone:
 		a.Provider = ProviderLimits
 		a.Wait = min(f.RetryAfter, MaxHold)

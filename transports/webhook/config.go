@@ -3,6 +3,7 @@ package webhook
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/transports/wire"
@@ -25,6 +26,8 @@ func (c Config) check() error {
 		c.Timeout != 0 && c.Timeout < minTimeout, "Timeout must be at least %v, is %v", minTimeout,
 		c.Timeout,
 	)
+	wrong(c.Cooldown > 0 && c.Cooldown < time.Second || c.Cooldown > time.Hour,
+		"Cooldown must be from 1s to 1h, or negative for none, is %v", c.Cooldown)
 	wrong(c.MaxRetryAfter < 0, "MaxRetryAfter must not be negative, is %v", c.MaxRetryAfter)
 	for _, status := range c.PermanentStatuses {
 		wrong(
@@ -73,6 +76,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Timeout == 0 {
 		c.Timeout = DefaultTimeout
+	}
+	if c.Cooldown == 0 {
+		c.Cooldown = DefaultCooldown
 	}
 	if c.MaxRetryAfter == 0 {
 		c.MaxRetryAfter = DefaultMaxRetryAfter

@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/webhook"
 	"github.com/gorm-outbox/outbox/transports/wire"
 )
@@ -86,4 +88,33 @@ func ExampleNew_slack() {
 	// Output:
 	// {"text":"Order 7 was paid"}, signature ""
 	// <nil>
+}
+
+// unresponsive stands for a network on which every request hangs.
+type unresponsive struct{}
+
+func (unresponsive) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+// After three timeouts in a row, an endpoint's messages return at once, and leave the senders to
+// other endpoints.
+func ExampleConfig_cooldown() {
+	transport, err := webhook.New(webhook.Config{
+		Format: wire.Payload, RoundTripper: unresponsive{},
+		Timeout: 100 * time.Millisecond, Cooldown: time.Minute,
+	})
+	if err != nil {
+		panic(err)
+	}
+	d := outbox.Delivery{Recipient: "https://acme.invalid/hooks", MessageID: "0195a0a0-0000-7000-8000-000000000001"}
+	for err == nil || policy.FailureOf(err).Code == "timeout" {
+		_, err = transport.Send(context.Background(), d)
+	}
+	fmt.Println(err)
+	fmt.Println("uses an attempt:", !policy.FailureOf(err).Unattempted)
+	// Output:
+	// outbox: delivery failed: deferred/endpoint_down
+	// uses an attempt: false
 }

@@ -31,3 +31,10 @@ func (t *Transport) Confine(ports []int) {
 	}
 	t.own.DialContext, t.own.DialTLSContext = d.plain, d.secure
 }
+
+// Remembered returns the number of URLs whose latest request timed out.
+func (t *Transport) Remembered() int {
+	t.endpoints.mu.Lock()
+	defer t.endpoints.mu.Unlock()
+	return len(t.endpoints.silent)
+}

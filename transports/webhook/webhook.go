@@ -34,6 +34,20 @@
 // if some quota remains. The reset value is a number of seconds, or a Unix time if it is at least
 // 1,000,000,000.
 //
+// # Endpoints that hang
+//
+// After three timeouts in a row, the transport stops calling a URL, so that its messages do not
+// occupy the senders. A request that ends without a response after ten seconds or more, as when the
+// host is unreachable, counts as a timeout too. After each Config.Cooldown, one message probes the
+// URL. Unless it times out, delivery resumes. The other messages return at once with the code
+// endpoint_down, and are due again within one Cooldown:
+//
+//   - Until a message is five minutes old, it has the category deferred and uses no attempt.
+//   - After that, it has the category timeout, uses an attempt and also waits for the topic's
+//     backoff. It therefore fails in the end if the endpoint never recovers.
+//
+// Each Transport remembers up to 10,000 such URLs in memory. See docs/webhooks.md.
+//
 // # Failures before the request
 //
 // These failures are permanent, with the category rejected:
@@ -80,6 +94,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -94,6 +109,7 @@ import (
 // Defaults for [Config].
 const (
 	DefaultTimeout       = 30 * time.Second
+	DefaultCooldown      = 30 * time.Second
 	DefaultMaxRetryAfter = time.Hour
 	DefaultMaxBody       = 1 << 20
 	DefaultUserAgent     = "gorm-outbox"
@@ -151,6 +167,10 @@ type Config struct {
 	// Timeout limits each attempt, in addition to the attempt's context. At least 1 millisecond;
 	// defaults to 30 seconds.
 	Timeout time.Duration
+	// Cooldown is how long a URL is not called after three timeouts in a row, and after each
+	// further one. From 1 second to 1 hour; defaults to 30 seconds. If negative, every attempt
+	// makes a request, which suits a topic with a single endpoint and a Breaker.
+	Cooldown time.Duration
 
 	// PermanentStatuses are the status codes, from 300 to 599, that are not retried. If nil,
 	// [DefaultPermanentStatuses] is used. 410 is always permanent, even if the slice is empty.
@@ -206,6 +226,7 @@ type Transport struct {
 	cfg       Config          // with defaults
 	own       *http.Transport // nil if the application configured a RoundTripper
 	permanent map[int]bool    // PermanentStatuses and 410
+	endpoints *endpoints
 }
 
 var _ outbox.Transport = (*Transport)(nil)
@@ -217,6 +238,7 @@ func New(cfg Config) (*Transport, error) {
 		return nil, err
 	}
 	t := &Transport{cfg: cfg.withDefaults(), permanent: map[int]bool{http.StatusGone: true}}
+	t.endpoints = newEndpoints(t.cfg)
 	for _, status := range t.cfg.PermanentStatuses {
 		t.permanent[status] = true
 	}
@@ -238,13 +260,29 @@ func (t *Transport) CloseIdleConnections() {
 
 // Send makes at most one request. The external ID is always empty because endpoints return none.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
+	admitted, probe := t.endpoints.admit(d.Recipient)
+	if !admitted {
+		return "", t.endpoints.down(d)
+	}
 	limited, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
 	defer cancel()
+	var response *http.Response
 	request, err := t.request(limited, d)
-	if err != nil {
-		return "", atEnd(ctx, limited, err)
+	called := err == nil && limited.Err() == nil // a slow lookup is not the endpoint's fault
+	began := time.Now()
+	if err == nil {
+		response, err = t.do(request, cancel)
 	}
-	response, err := t.do(request, cancel)
+	switch {
+	case !called || err != nil && errors.Is(limited.Err(), context.Canceled):
+		if probe {
+			t.endpoints.abandon(d.Recipient)
+		}
+	case err != nil && (limited.Err() != nil || time.Since(began) >= connectTimeout):
+		t.endpoints.timedOut(d.Recipient)
+	default:
+		t.endpoints.finished(d.Recipient)
+	}
 	if err != nil {
 		return "", atEnd(ctx, limited, err)
 	}
