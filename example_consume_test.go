@@ -186,3 +186,30 @@ func ExamplePurgeConsumed() {
 	fmt.Println(purged, err)
 	// Output: 0 <nil>
 }
+
+// A payload in Protobuf, Avro or any other encoding is enqueued as Bytes.
+func ExampleBytes() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	encoded := []byte{0x08, 0x96, 0x01} // from proto.Marshal
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{
+			Topic: "orders", Type: "order_shipped.v1",
+			Payload: outbox.Bytes{ContentType: "application/x-protobuf", Data: encoded},
+		})
+		return err
+	})
+
+	shipped := outbox.Define[outbox.Bytes]("orders", "order_shipped.v1")
+	handler := shipped.Handle(func(_ context.Context, b outbox.Bytes, _ outbox.Delivery) error {
+		fmt.Printf("%s: % x\n", b.ContentType, b.Data) // pass b.Data to proto.Unmarshal
+		return nil
+	})
+	processor, _ := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"orders": handler},
+	})
+	processor.ProcessOnce(context.Background())
+	// Output:
+	// application/x-protobuf: 08 96 01
+}

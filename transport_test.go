@@ -304,3 +304,58 @@ func FuzzProviderKey(f *testing.F) {
 		}
 	})
 }
+
+// Stored payloads must stay readable, so this text never changes.
+const storedBytes = `["outbox.Bytes:c41f7be2","application/avro","AP8K"]`
+
+func TestTheStoredFormOfBytes(t *testing.T) {
+	b := Bytes{ContentType: "application/avro", Data: []byte{0, 0xff, '\n'}}
+	text, err := json.Marshal(b)
+	require.NoError(t, err)
+	require.Equal(t, storedBytes, string(text))
+	d := Delivery{Payload: []byte(" [\n " + storedBytes[1:])}
+	require.True(t, d.HasBytes())
+	got, err := Decode[Bytes](d)
+	require.NoError(t, err)
+	require.Equal(t, b, got)
+	_, err = Decode[struct{ Order int }](d)
+	require.Equal(t, policy.Permanent, policy.Classify(err), "a JSON handler does not get an empty value")
+
+	got, err = Decode[Bytes](Delivery{Payload: []byte("null")})
+	require.NoError(t, err)
+	require.Zero(t, got)
+}
+
+func TestOtherJSONIsNotBytes(t *testing.T) {
+	for text, marked := range map[string]bool{
+		``: false, `[]`: false, `"outbox.Bytes:c41f7be2"`: false, `[` + storedBytes + `]`: false,
+		`{"ContentType":"application/avro","Data":"AP8K"}`:     false,
+		`["outbox.Bytes:c41f7be2x","application/avro","AP8K"]`: false,
+
+		`["outbox.Bytes:c41f7be2"]`:                             true,
+		`["outbox.Bytes:c41f7be2","application/avro",null]`:     true,
+		`["outbox.Bytes:c41f7be2","application/avro","!"]`:      true,
+		`["outbox.Bytes:c41f7be2","application/avro","AP8K",1]`: true,
+		`["outbox.Bytes:c41f7be2",null,"AP8K"]`:                 true,
+	} {
+		d := Delivery{Payload: []byte(text)}
+		require.Equal(t, marked, d.HasBytes(), text)
+		_, err := Decode[Bytes](d)
+		require.Equal(t, policy.Permanent, policy.Classify(err), text)
+	}
+}
+
+func TestContentTypeOfBytes(t *testing.T) {
+	longest := "a/" + strings.Repeat("b", 253)
+	for _, kind := range []string{"application/vnd.shop.v1+avro", `text/csv; charset=utf-8; a="b c"`, longest} {
+		require.NoError(t, Bytes{ContentType: kind}.Validate(), kind)
+	}
+	for _, kind := range []string{
+		"", "protobuf", "a/", "/b", "a/b/c", "a/b; c", " a/b", "a/b ", "a/b\n", "a/b;\r\n c=d",
+		`a/b; c="é"`, "a/b; c=\"\x00\"", longest + "b",
+	} {
+		require.ErrorContains(t, Bytes{ContentType: kind}.Validate(), "ContentType", kind)
+		_, err := json.Marshal(Bytes{ContentType: kind})
+		require.Error(t, err, kind)
+	}
+}

@@ -65,7 +65,7 @@ func textOf(v any) (json.RawMessage, error) {
 		return text, nil
 	case isBytes(v):
 		return nil, fmt.Errorf("a value of Go type %T would become base64: "+
-			"wrap it in json.RawMessage if it is JSON, or encode it as a string yourself", v)
+			"wrap it in json.RawMessage if it is JSON, or in outbox.Bytes if it is not", v)
 	}
 	return encode(v)
 }

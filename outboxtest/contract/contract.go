@@ -33,6 +33,7 @@ func Run(t *testing.T, open func(t *testing.T) *gorm.DB) {
 		{"schema", schemaChecks}, {"tenant", tenantChecks}, {"privacy", privacyChecks},
 		{"manage", manageChecks}, {"action", actionChecks}, {"revise", reviseChecks}, {"inspect", inspectChecks}, {"failing", failingChecks}, {"consume", consumeChecks},
 		{"at most once", onceChecks}, {"report", reportChecks}, {"limit", limitChecks},
+		{"bytes", bytesChecks},
 		{"history", historyChecks}, {"event", eventChecks},
 		{"minute", minuteChecks}, {"lane", laneChecks}, {"hold", holdChecks}, {"before", beforeChecks},
 		{"retention", retentionChecks},

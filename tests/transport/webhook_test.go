@@ -430,3 +430,23 @@ func TestSecurity_HeadersOfAMessageStayInside(t *testing.T) {
 		require.NotContains(t, strings.Join(values, " "), secret, name)
 	}
 }
+
+func TestBytesAreSentRawAndSigned(t *testing.T) {
+	r, h := rig.New(t), newHooks(t)
+	b := outbox.Bytes{ContentType: "application/x-protobuf", Data: []byte{0, 0xff, 0xc3, '\n'}}
+	r.Enqueue(1, outbox.Message{Type: "order créé", Recipient: h.URL + "/200", Payload: b})
+	cfg := h.config()
+	cfg.MaxBody = len(b.Data) // it applies to the data, not to the stored form
+	transport, err := webhook.New(cfg)
+	require.NoError(t, err)
+	p := r.Processor(r.Open(), outbox.ProcessorConfig{Transports: map[string]outbox.Transport{rig.Orders: transport}})
+	require.Equal(t, 1, p.ProcessOnce(t.Context()).Sent)
+
+	got := h.received()[0]
+	require.Equal(t, b, outbox.Bytes{ContentType: got.header.Get("Content-Type"), Data: got.body})
+	require.Equal(t, "order%20cr%C3%A9%C3%A9", got.header.Get("webhook-type"))
+	verifier, err := standardwebhooks.NewWebhook(hookSecret)
+	require.NoError(t, err)
+	require.NoError(t, verifier.Verify(got.body, got.header))
+	require.Error(t, verifier.Verify([]byte{0, 0xfe, 0xc3, '\n'}, got.header))
+}

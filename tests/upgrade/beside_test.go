@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/glebarez/sqlite"
@@ -109,6 +110,7 @@ func shareATable(t *testing.T, program, engine string, withKeys bool) {
 	last := receipts[len(receipts)-1].ID
 	r.Await("all are sent", func() bool { return r.Count("status <> 'sent' AND id <= ?", last) == 0 })
 	stop()
+	requireBytesAsJSON(t, r)
 	stopEarlier()
 	journal.RequireOnceEach(t, receipts)
 	for _, record := range r.Records() {
@@ -123,6 +125,19 @@ func shareATable(t *testing.T, program, engine string, withKeys bool) {
 			latest[key] = e.ID
 		}
 	}
+}
+
+// requireBytesAsJSON leaves a binary payload to the earlier worker, which sends its stored form.
+func requireBytesAsJSON(t *testing.T, r *rig.Rig) {
+	b := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff}}
+	id := rig.Enqueue(t, r.DB, outbox.Message{Topic: "wire", Payload: b})[0].ID
+	r.Await("the bytes are sent", func() bool { return r.Count("status = 'sent' AND id = ?", id) == 1 })
+	sent := rig.Scalar[string](t, r.DB, "SELECT external_id FROM outbox WHERE topic = 'wire'")
+	kind, body, _ := strings.Cut(sent, " ")
+	require.Equal(t, "application/json", kind)
+	got, err := outbox.Decode[outbox.Bytes](outbox.Delivery{Payload: []byte(body)})
+	require.NoError(t, err)
+	require.Equal(t, b, got)
 }
 
 func providerKey(_ context.Context, d outbox.Delivery) (string, error) { return d.ProviderKey, nil }

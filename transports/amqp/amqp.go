@@ -204,7 +204,7 @@ func (t *Transport) job(d outbox.Delivery) (*job, error) {
 		return nil, rejected("bad_routing_key")
 	}
 	headers := client.Table{}
-	for name, value := range d.Headers {
+	for name, value := range w.Headers(d.Headers) {
 		headers[name] = value
 	}
 	for name, value := range w.Attributes {

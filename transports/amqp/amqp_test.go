@@ -243,3 +243,18 @@ func TestNew(t *testing.T) {
 	_, err = amqp.New(amqp.Config{URL: "amqp://127.0.0.1"})
 	require.ErrorContains(t, err, "RoutingKey")
 }
+
+func TestBytes(t *testing.T) {
+	broker := theBroker(t)
+	ch := broker.exchange(t, "bytes")
+	b := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff, 1}}
+	d := order
+	d.Payload, _ = json.Marshal(b)
+	_, err := newTransport(t, amqp.Config{URL: broker.url(broker.addr()), Exchange: "bytes"}).Send(t.Context(), d)
+	require.NoError(t, err)
+	m, ok, err := ch.Get("bytes", true)
+	require.NoError(t, err)
+	require.True(t, ok)
+	require.Equal(t, b, outbox.Bytes{ContentType: m.ContentType, Data: m.Body})
+	require.Equal(t, d.Payload, amqp.Delivery(m).Payload)
+}

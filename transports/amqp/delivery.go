@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/transports/wire"
 	client "github.com/rabbitmq/amqp091-go"
 )
 
 // Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
-// the payload exactly as it was sent. If an earlier release sent it without [HeaderTopic], the
+// the payload that [wire.Restore] returns. If an earlier release sent it without [HeaderTopic], the
 // Topic is the routing key without the type.
 func Delivery(msg client.Delivery) outbox.Delivery {
 	headers := make(map[string]string, len(msg.Headers))
@@ -21,6 +22,7 @@ func Delivery(msg client.Delivery) outbox.Delivery {
 	return outbox.Delivery{
 		Topic:     cmp.Or(headers[HeaderTopic], strings.TrimSuffix(msg.RoutingKey, "."+msg.Type)),
 		MessageID: msg.MessageId, Type: msg.Type, TenantID: headers[HeaderTenant],
-		Payload: msg.Body, Headers: headers, Attempt: 1, EnqueuedAt: msg.Timestamp,
+		Payload: wire.Restore(msg.Body, headers), Headers: headers, Attempt: 1,
+		EnqueuedAt: msg.Timestamp,
 	}
 }

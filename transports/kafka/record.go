@@ -66,7 +66,7 @@ func (b *block) headersOf(d *outbox.Delivery, w wire.Wire) []kgo.RecordHeader {
 		b.addHeader(attributePrefix+name, value)
 	}
 	set := b.headers[begin:] // these take precedence over the message's
-	for name, value := range d.Headers {
+	for name, value := range w.Headers(d.Headers) {
 		if !slices.ContainsFunc(set, func(h kgo.RecordHeader) bool { return h.Key == name }) {
 			b.addHeader(name, value)
 		}

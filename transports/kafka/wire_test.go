@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -90,4 +91,19 @@ func TestSendDoesNotLinger(t *testing.T) {
 	defer cancel()
 	_, err := newTransport(t, kafka.Config{Client: client}).Send(ctx, order)
 	require.NoError(t, err)
+}
+
+func TestBytes(t *testing.T) {
+	for _, data := range [][]byte{{0, 0xff, 1}, {}} {
+		addr := startCluster(t).ListenAddrs()[0]
+		d := order
+		d.Payload, _ = json.Marshal(outbox.Bytes{ContentType: "application/avro", Data: data})
+		_, err := newTransport(t, kafka.Config{Client: connect(t, addr)}).Send(t.Context(), d)
+		require.NoError(t, err)
+		r := consume(t, addr, 1)[0]
+		require.Equal(t, data, r.Value, "empty data is no tombstone")
+		got := kafka.Delivery(r)
+		require.Equal(t, "application/avro", got.Headers["content-type"])
+		require.Equal(t, d.Payload, got.Payload)
+	}
 }

@@ -9,23 +9,25 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/wire"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
 // Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
-// the payload exactly as it was sent. If an earlier release sent it without [HeaderTopic], the
+// the payload that [wire.Restore] returns. If an earlier release sent it without [HeaderTopic], the
 // Topic is the subject without the type.
 func Delivery(msg jetstream.Msg) outbox.Delivery {
 	header := msg.Headers()
 	d := outbox.Delivery{
 		MessageID: header.Get(HeaderMessageID), Type: header.Get(HeaderType),
 		TenantID: header.Get(HeaderTenant), ProviderKey: header.Get(jetstream.MsgIDHeader),
-		Payload: msg.Data(), Headers: map[string]string{}, Attempt: 1,
+		Headers: map[string]string{}, Attempt: 1,
 	}
 	d.Topic = cmp.Or(header.Get(HeaderTopic), strings.TrimSuffix(msg.Subject(), "."+d.Type))
 	for name := range header {
 		d.Headers[name] = header.Get(name)
 	}
+	d.Payload = wire.Restore(msg.Data(), d.Headers)
 	if about, err := msg.Metadata(); err == nil {
 		d.Attempt = int(min(about.NumDelivered, math.MaxInt32))
 		d.EnqueuedAt = about.Timestamp

@@ -2,6 +2,7 @@ package nats_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"testing"
 	"time"
@@ -90,4 +91,29 @@ func TestConsumeKeepsTheTopicAndTheOrder(t *testing.T) {
 		require.Equal(t, i > 0, nats.Consume(t.Context(), msg, handler, soon) == nil)
 	}
 	require.Equal(t, []string{"first", "first", "second"}, seen)
+}
+
+func TestBytes(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	stream(t, js)
+	b := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff, 1}}
+	d := order
+	d.Payload, _ = json.Marshal(b)
+	_, err := newTransport(t, nats.Config{JetStream: js}).Send(t.Context(), d)
+	require.NoError(t, err)
+	consumer, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{})
+	require.NoError(t, err)
+	msg, err := consumer.Next(jetstream.FetchMaxWait(20 * time.Second))
+	require.NoError(t, err)
+	require.Equal(t, b.Data, msg.Data())
+	require.Equal(t, b.ContentType, msg.Headers().Get("Content-Type"))
+
+	var got outbox.Bytes
+	handler := outbox.Define[outbox.Bytes](order.Topic, order.Type).Handle(
+		func(_ context.Context, b outbox.Bytes, _ outbox.Delivery) error {
+			got = b
+			return nil
+		})
+	require.NoError(t, nats.Consume(t.Context(), msg, handler, policy.Backoff{}))
+	require.Equal(t, b, got)
 }

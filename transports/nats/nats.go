@@ -149,7 +149,7 @@ func (t *Transport) message(d outbox.Delivery) (*client.Msg, error) {
 		return nil, rejected("bad_subject")
 	}
 	m := &client.Msg{Subject: subject, Data: w.Body, Header: client.Header{}}
-	for name, value := range d.Headers {
+	for name, value := range w.Headers(d.Headers) {
 		// The server executes some headers, such as Nats-Rollup, which deletes messages of the
 		// stream.
 		if strings.HasPrefix(strings.ToLower(name), "nats-") || !headerName(name) {

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -162,8 +163,8 @@ func (t *Transport) message(d outbox.Delivery) (*message.Message, error) {
 		return nil, err
 	}
 	// The publisher may keep the body after the delivery ends.
-	m := message.NewMessage(d.MessageID, append([]byte(nil), w.Body...))
-	maps.Copy(m.Metadata, d.Headers)
+	m := message.NewMessage(d.MessageID, slices.Clone(w.Body))
+	maps.Copy(m.Metadata, w.Headers(d.Headers))
 	for name, value := range w.Attributes {
 		m.Metadata[attributePrefix+name] = value
 	}

@@ -221,3 +221,20 @@ func TestNew(t *testing.T) {
 	_, err = watermill.New(watermill.Config{Publisher: (*gochannel.GoChannel)(nil)})
 	require.ErrorContains(t, err, "Publisher is nil")
 }
+
+func TestBytes(t *testing.T) {
+	var got *message.Message
+	transport := newTransport(t, watermill.Config{Publisher: publisher(func(_ string, m *message.Message) error {
+		got = m
+		return nil
+	})})
+	for _, data := range [][]byte{{0, 0xff, 1}, {}} {
+		d := order
+		d.Payload, _ = json.Marshal(outbox.Bytes{ContentType: "application/avro", Data: data})
+		_, err := transport.Send(t.Context(), d)
+		require.NoError(t, err)
+		require.Equal(t, data, []byte(got.Payload), "empty data is not nil")
+		require.Equal(t, "application/avro", got.Metadata["content-type"])
+		require.Equal(t, d.Payload, wire.Restore(got.Payload, got.Metadata))
+	}
+}

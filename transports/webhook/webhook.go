@@ -11,6 +11,9 @@
 // webhook-ordering-key header holds it, percent-encoded like a CloudEvents attribute. The signature
 // does not cover that header.
 //
+// If the payload is an [outbox.Bytes], the body is its data, and the signature covers those bytes.
+// The message's type is then in the webhook-type header, which is likewise encoded and not signed.
+//
 // # Responses
 //
 //	response                          category      class       code
@@ -308,6 +311,9 @@ func (t *Transport) request(ctx context.Context, d outbox.Delivery) (*http.Reque
 	}
 	if err := t.setHeaders(request.Header, w); err != nil {
 		return nil, err
+	}
+	if w.Raw && d.Type != "" {
+		request.Header.Set("webhook-type", percentEncode(d.Type))
 	}
 	if d.OrderingKey != "" {
 		request.Header.Set("webhook-ordering-key", percentEncode(d.OrderingKey))

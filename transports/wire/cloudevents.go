@@ -41,13 +41,17 @@ func CloudEvents(source string) (Format, error) {
 		if err != nil {
 			return Wire{}, err
 		}
-		return Wire{Body: e.Data, ContentType: e.DataContentType, Attributes: e.attributes()}, nil
+		w := Wire{Body: e.Data, ContentType: e.DataContentType, Attributes: e.attributes()}
+		if e.DataBase64 != nil {
+			w.Body, w.Raw = e.DataBase64, true
+		}
+		return w, nil
 	}), nil
 }
 
 // StructuredCloudEvents is like [CloudEvents] but uses structured mode: the body is one JSON object
-// that contains the whole event, with the payload as "data". Use it if the protocol has no headers
-// or does not preserve them.
+// that contains the whole event, with the payload as "data", or as "data_base64" if it is an
+// [outbox.Bytes]. Use it if the protocol has no headers or does not preserve them.
 func StructuredCloudEvents(source string) (Format, error) {
 	if err := checkSource(source); err != nil {
 		return nil, err
@@ -95,7 +99,8 @@ type event struct {
 	PartitionKey    string          `json:"partitionkey,omitempty"`
 	TraceParent     string          `json:"traceparent,omitempty"`
 	TraceState      string          `json:"tracestate,omitempty"`
-	Data            json.RawMessage `json:"data"`
+	Data            json.RawMessage `json:"data,omitzero"`
+	DataBase64      []byte          `json:"data_base64,omitzero"`
 }
 
 func newEvent(source string, d outbox.Delivery) (event, error) {
@@ -107,14 +112,18 @@ func newEvent(source string, d outbox.Delivery) (event, error) {
 			return event{}, refused("bad_attribute")
 		}
 	}
-	data, err := dataOf(d)
+	data, err := payload(d)
 	if err != nil {
 		return event{}, err
 	}
 	e := event{
 		SpecVersion: specVersion, ID: d.MessageID, Source: source, Type: d.Type,
-		DataContentType: JSON,
-		TenantID:        d.TenantID, PartitionKey: d.OrderingKey, Data: data,
+		DataContentType: data.ContentType, TenantID: d.TenantID, PartitionKey: d.OrderingKey,
+	}
+	if data.Raw {
+		e.DataBase64 = data.Body
+	} else {
+		e.Data = data.Body
 	}
 	if !d.EnqueuedAt.IsZero() {
 		e.Time = timestamp(d.EnqueuedAt)

@@ -7,12 +7,16 @@
 //
 // The ID is always the message ID. It is the same for every attempt, so consumers use it to detect
 // duplicates. Each format encodes the same message to the same bytes every time.
+//
+// If the payload is an [outbox.Bytes], its data is the whole body, with its own content type. The
+// exceptions are Envelope and StructuredCloudEvents, whose JSON object contains it in base64.
 package wire
 
 import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -70,6 +74,39 @@ type Wire struct {
 	// "ce-" in HTTP. Only [CloudEvents] sets them. Values can contain any printable Unicode
 	// character, so HTTP must percent-encode them.
 	Attributes map[string]string
+	// Raw means that Body is the data of an [outbox.Bytes], and may not be text.
+	Raw bool
+}
+
+// HeaderBytes marks a broker message whose body is the data of an [outbox.Bytes]. Its value is the
+// content type. The content type alone would not tell, because a custom format can set any.
+const HeaderBytes = "outbox-bytes"
+
+// Headers returns the headers of a message, with [HeaderBytes] if and only if w is Raw. It does not
+// change its argument, but may return it.
+func (w Wire) Headers(headers map[string]string) map[string]string {
+	if _, marked := headers[HeaderBytes]; !marked && !w.Raw {
+		return headers
+	}
+	all := make(map[string]string, len(headers)+1)
+	maps.Copy(all, headers)
+	delete(all, HeaderBytes) // a consumer may have passed on the headers that it received
+	if w.Raw {
+		all[HeaderBytes] = w.ContentType
+	}
+	return all
+}
+
+// Restore returns the payload of a message that a consumer received, for [outbox.Delivery]. That is
+// the body itself, unless [HeaderBytes] has a valid content type. In that case, it is the stored
+// form of an [outbox.Bytes]. The Delivery functions of the broker packages call it.
+func Restore(body []byte, headers map[string]string) json.RawMessage {
+	if kind := headers[HeaderBytes]; kind != "" {
+		if stored, err := (outbox.Bytes{ContentType: kind, Data: body}).MarshalJSON(); err == nil {
+			return stored
+		}
+	}
+	return body
 }
 
 // Formats without settings.
@@ -79,49 +116,70 @@ var (
 	Payload Format = FormatFunc(payload)
 	// Envelope is an object with the message ID as "id", the type as "type", the enqueue time as
 	// "occurredAt" (RFC 3339, UTC) and the payload as "payload". A message without a type is
-	// rejected with the code no_type.
+	// rejected with the code no_type. An [outbox.Bytes] becomes "contentType" and "payloadBase64"
+	// instead of "payload".
 	Envelope Format = FormatFunc(envelope)
 	// StandardWebhooks is the body that the Standard Webhooks specification recommends: an object
 	// with "type", "timestamp" (the enqueue time in RFC 3339, UTC) and "data". The ID is sent in
 	// the header webhook-id instead. A message without a type is rejected with the code no_type.
+	// An [outbox.Bytes] is sent as with Payload, and needs no type.
 	StandardWebhooks Format = FormatFunc(standardWebhooks)
 )
 
+// payload returns the payload, or null if it is empty. [outbox.Decode] treats an empty payload the
+// same way.
 func payload(d outbox.Delivery) (Wire, error) {
-	data, err := dataOf(d)
-	if err != nil {
-		return Wire{}, err
+	switch {
+	case len(d.Payload) == 0:
+		return Wire{Body: []byte("null"), ContentType: JSON}, nil
+	case d.HasBytes():
+		b, err := outbox.Decode[outbox.Bytes](d)
+		return Wire{Body: b.Data, ContentType: b.ContentType, Raw: true}, err
+	case !jsoncheck.Valid(d.Payload):
+		return Wire{}, badPayload()
+	default:
+		return Wire{Body: d.Payload, ContentType: JSON}, nil
 	}
-	return Wire{Body: data, ContentType: JSON}, nil
 }
 
 func envelope(d outbox.Delivery) (Wire, error) {
-	return object(d, func(data json.RawMessage) any {
-		return struct {
-			ID         string          `json:"id"`
-			Type       string          `json:"type"`
-			OccurredAt string          `json:"occurredAt"`
-			Payload    json.RawMessage `json:"payload"`
-		}{d.MessageID, d.Type, timestamp(d.EnqueuedAt), data}
+	return object(d, func(data Wire) any {
+		e := struct {
+			ID          string          `json:"id"`
+			Type        string          `json:"type"`
+			OccurredAt  string          `json:"occurredAt"`
+			Payload     json.RawMessage `json:"payload,omitzero"`
+			ContentType string          `json:"contentType,omitzero"`
+			Base64      []byte          `json:"payloadBase64,omitzero"`
+		}{ID: d.MessageID, Type: d.Type, OccurredAt: timestamp(d.EnqueuedAt)}
+		if data.Raw {
+			e.ContentType, e.Base64 = data.ContentType, data.Body
+		} else {
+			e.Payload = data.Body
+		}
+		return e
 	})
 }
 
 func standardWebhooks(d outbox.Delivery) (Wire, error) {
-	return object(d, func(data json.RawMessage) any {
+	if d.HasBytes() {
+		return payload(d)
+	}
+	return object(d, func(data Wire) any {
 		return struct {
 			Type      string          `json:"type"`
 			Timestamp string          `json:"timestamp"`
 			Data      json.RawMessage `json:"data"`
-		}{d.Type, timestamp(d.EnqueuedAt), data}
+		}{d.Type, timestamp(d.EnqueuedAt), data.Body}
 	})
 }
 
 // object encodes the object that around returns for the payload.
-func object(d outbox.Delivery, around func(data json.RawMessage) any) (Wire, error) {
+func object(d outbox.Delivery, around func(data Wire) any) (Wire, error) {
 	if err := identified(d); err != nil {
 		return Wire{}, err
 	}
-	data, err := dataOf(d)
+	data, err := payload(d)
 	if err != nil {
 		return Wire{}, err
 	}
@@ -142,18 +200,6 @@ func identified(d outbox.Delivery) error {
 	default:
 		return nil
 	}
-}
-
-// dataOf returns the payload, or null if it is empty. [outbox.Decode] treats an empty payload the
-// same way.
-func dataOf(d outbox.Delivery) (json.RawMessage, error) {
-	if len(d.Payload) == 0 {
-		return json.RawMessage("null"), nil
-	}
-	if !jsoncheck.Valid(d.Payload) {
-		return nil, badPayload()
-	}
-	return d.Payload, nil
 }
 
 // encode marshals v. It does not escape <, > and &, because that would change the payload.

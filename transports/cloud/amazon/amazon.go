@@ -15,10 +15,15 @@
 // with the reserved prefixes AWS. or Amazon. Other headers are rejected with the code bad_header.
 // SQS allows ten attributes, and SNS forwards no more than ten to a queue with raw delivery. The
 // outbox uses up to five. A message with more than ten is rejected with the code too_many_headers.
+//
+// Amazon accepts only text, so the data of an [outbox.Bytes] is sent in base64, which [Delivery]
+// decodes. A sixth attribute, outbox-bytes, marks such a message. Amazon allows no empty body, so
+// empty data is rejected with the code empty_body.
 package amazon
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -163,7 +168,12 @@ func (t *Transport) entry(d outbox.Delivery) (entry, error) {
 		return entry{}, message.Rejected("too_many_headers")
 	}
 	e := entry{body: string(body), attributes: attributes}
-	if strings.ContainsAny(e.body, "\ufffe\uffff") && json.Valid(body) {
+	switch raw := attributes[wire.HeaderBytes] != ""; {
+	case raw && len(body) == 0:
+		return entry{}, message.Rejected("empty_body")
+	case raw:
+		e.body = base64.StdEncoding.EncodeToString(body)
+	case strings.ContainsAny(e.body, "\ufffe\uffff") && json.Valid(body):
 		e.body = escapeNoncharacters.Replace(e.body)
 	}
 	if t.fifo {

@@ -369,3 +369,31 @@ func TestATopicInAnotherRegion(t *testing.T) {
 	require.Equal(t, policy.Transient, policy.Classify(err), "the message is not at fault")
 	require.Contains(t, s.calls[0].headers.Get("Authorization"), "/us-east-2/sns/")
 }
+
+func TestBytes(t *testing.T) {
+	d, empty := order, order
+	d.Payload, _ = json.Marshal(outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff, 1}})
+	empty.Payload, _ = json.Marshal(outbox.Bytes{ContentType: "application/avro"})
+	for name, open := range targets {
+		t.Run(name, func(t *testing.T) {
+			s := startDouble(t)
+			results, err := open(t, s, nil).SendBatch(t.Context(), []outbox.Delivery{d, empty, order})
+			require.NoError(t, err)
+			require.NoError(t, results[0].Err)
+			require.EqualError(t, results[1].Err, "outbox: delivery failed: rejected/empty_body")
+			sent := s.calls[0].Entries
+			require.Equal(t, []string{"AP8B", string(order.Payload)}, []string{sent[0].MessageBody, sent[1].MessageBody})
+
+			msg := types.Message{Body: &sent[0].MessageBody, MessageAttributes: map[string]types.MessageAttributeValue{}}
+			for name, a := range sent[0].MessageAttributes {
+				msg.MessageAttributes[name] = types.MessageAttributeValue{StringValue: &a.StringValue}
+			}
+			got := amazon.Delivery(msg)
+			require.Equal(t, d.Payload, got.Payload)
+			require.Equal(t, "application/avro", got.Headers["content-type"])
+			msg.Body = aws.String("not base64")
+			_, err = outbox.Decode[outbox.Bytes](amazon.Delivery(msg))
+			require.Equal(t, policy.Permanent, policy.Classify(err))
+		})
+	}
+}

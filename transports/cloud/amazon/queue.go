@@ -2,6 +2,7 @@ package amazon
 
 import (
 	"context"
+	"encoding/base64"
 	"net/url"
 	"strconv"
 	"time"
@@ -76,14 +77,22 @@ func (cfg QueueConfig) call(ctx context.Context, entries []entry) ([]reply, erro
 }
 
 // Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
-// the payload exactly as it was sent. Receive messages with the MessageAttributeNames and
+// the payload that [wire.Restore] returns. Receive messages with the MessageAttributeNames and
 // MessageSystemAttributeNames "All". A queue subscribed to an SNS topic needs raw message delivery.
 func Delivery(msg types.Message) outbox.Delivery {
 	attributes := make(map[string]string, len(msg.MessageAttributes))
 	for name, value := range msg.MessageAttributes {
 		attributes[name] = text(value.StringValue)
 	}
-	d := message.Delivery([]byte(text(msg.Body)), attributes)
+	body := []byte(text(msg.Body))
+	if attributes[wire.HeaderBytes] != "" {
+		if data, err := base64.StdEncoding.AppendDecode(nil, body); err == nil {
+			body = data
+		} else {
+			delete(attributes, wire.HeaderBytes) // or the text would pass for the data
+		}
+	}
+	d := message.Delivery(body, attributes)
 	system := func(name types.MessageSystemAttributeName) string {
 		return msg.Attributes[string(name)]
 	}

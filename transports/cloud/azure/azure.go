@@ -10,12 +10,16 @@
 //
 // A partitioned entity with sessions or duplicate detection rejects batches of different messages.
 // For such an entity, use the Transport without Batch.
+//
+// Consumers receive the data of an [outbox.Bytes] unchanged. The request carries it in base64,
+// whose size counts toward MaxBytes.
 package azure
 
 import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -125,6 +129,7 @@ const orderingKey = "outbox-ordering-key"
 // entry is a message in a request.
 type entry struct {
 	Body             string
+	IsBodyBase64     bool `json:",omitempty"` // Service Bus decodes it, and stores the bytes
 	UserProperties   map[string]string
 	BrokerProperties struct {
 		MessageID   *string `json:"MessageId"`
@@ -137,6 +142,9 @@ type entry struct {
 func (t *Transport) entry(d outbox.Delivery) (entry, error) {
 	body, properties, err := message.Encode(t.format, d, func(n string) bool { return n != "" })
 	e := entry{Body: string(body), UserProperties: properties}
+	if properties[wire.HeaderBytes] != "" {
+		e.Body, e.IsBodyBase64 = base64.StdEncoding.EncodeToString(body), true
+	}
 	e.BrokerProperties.MessageID = message.Identifier(d.ProviderKey)
 	e.BrokerProperties.Label = d.Type
 	e.BrokerProperties.ContentType = properties["content-type"]

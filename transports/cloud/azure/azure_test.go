@@ -46,6 +46,7 @@ const hang, drop = -1, -2
 
 type received struct {
 	Body                             string
+	IsBodyBase64                     bool
 	BrokerProperties, UserProperties map[string]any
 }
 
@@ -227,4 +228,18 @@ func TestTheOutcomeOfWhatWasNeverSentIsKnown(t *testing.T) {
 
 	_, err = New(Config{ConnectionString: connection + ";UseDevelopmentEmulator=true", Entity: "orders"})
 	require.ErrorIs(t, err, outbox.ErrInvalid)
+}
+
+func TestBytes(t *testing.T) {
+	transport, s := open(t, nil)
+	b := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff, 1}}
+	d := order
+	d.Payload, _ = json.Marshal(b)
+	results, err := transport.SendBatch(t.Context(), []outbox.Delivery{d, order})
+	require.NoError(t, err)
+	require.Equal(t, make([]outbox.BatchResult, 2), results)
+	m := s.received[0]
+	require.Equal(t, []any{"AP8B", true, b.ContentType}, []any{m.Body, m.IsBodyBase64, m.BrokerProperties["ContentType"]})
+	require.Equal(t, d.Payload, Delivery(b.Data, m.UserProperties).Payload)
+	require.False(t, s.received[1].IsBodyBase64)
 }

@@ -131,7 +131,7 @@ func attributeName(name string) bool {
 }
 
 // Delivery returns a message that a [Transport] sent, as an outbox.Delivery for a consumer, with
-// the payload exactly as it was sent.
+// the payload that [wire.Restore] returns.
 func Delivery(msg *pubsub.Message) outbox.Delivery {
 	d := message.Delivery(msg.Data, msg.Attributes)
 	d.OrderingKey, d.EnqueuedAt = msg.OrderingKey, msg.PublishTime

@@ -265,3 +265,15 @@ func (s *double) faults() *transporttest.BatchFaults {
 		Refuse: func(d *outbox.Delivery) { d.Headers = map[string]string{"note": strings.Repeat("x", 2000)} },
 	}
 }
+
+func TestBytes(t *testing.T) {
+	transport, s := open(t)
+	b := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff, 1}}
+	d := order
+	d.Payload, _ = json.Marshal(b)
+	_, err := transport.Send(t.Context(), d)
+	require.NoError(t, err)
+	m := s.calls[0].Messages[0]
+	require.Equal(t, b, outbox.Bytes{ContentType: m.Attributes["content-type"], Data: m.Data})
+	require.Equal(t, d.Payload, google.Delivery(&pubsub.Message{Data: m.Data, Attributes: m.Attributes}).Payload)
+}

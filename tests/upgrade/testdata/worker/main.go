@@ -14,6 +14,7 @@ import (
 
 	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/transports/wire"
 	"gorm.io/driver/mysql"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -52,9 +53,14 @@ func run(dialector gorm.Dialector, path string) error {
 		ready()
 		return "", nil
 	}
+	encode := func(_ context.Context, d outbox.Delivery) (string, error) {
+		w, err := wire.Payload.Encode(d)
+		return w.ContentType + " " + string(w.Body), err
+	}
 	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
 		Transports: map[string]outbox.Transport{
 			"orders": outbox.TransportFunc(order), "own": outbox.TransportFunc(own),
+			"wire": outbox.TransportFunc(encode),
 		},
 		BatchSize: 5,
 	})

@@ -27,7 +27,7 @@ func FormatOf(f wire.Format) (wire.Format, error) {
 }
 
 // Encode returns the body and the attributes of a message. It refuses a header whose name is not
-// allowed.
+// allowed. The body is text unless the attributes have [wire.HeaderBytes].
 func Encode(
 	f wire.Format, d outbox.Delivery, allowed func(name string) bool,
 ) (body []byte, attributes map[string]string, err error) {
@@ -35,11 +35,12 @@ func Encode(
 	if err != nil {
 		return nil, nil, err
 	}
-	if d.MessageID == "" || d.ProviderKey == "" || len(w.Attributes) > 0 || !utf8.Valid(w.Body) {
+	if d.MessageID == "" || d.ProviderKey == "" || len(w.Attributes) > 0 ||
+		!w.Raw && !utf8.Valid(w.Body) {
 		return nil, nil, Rejected("bad_message")
 	}
 	attributes = map[string]string{}
-	for name, value := range d.Headers {
+	for name, value := range w.Headers(d.Headers) {
 		if !allowed(name) {
 			return nil, nil, Rejected("bad_header")
 		}
@@ -66,7 +67,7 @@ func Delivery(body []byte, attributes map[string]string) outbox.Delivery {
 	return outbox.Delivery{
 		Topic: attributes[cloud.HeaderTopic], Type: attributes[cloud.HeaderType],
 		MessageID: attributes[cloud.HeaderMessageID], TenantID: attributes[cloud.HeaderTenant],
-		Payload: body, Headers: attributes, Attempt: 1,
+		Payload: wire.Restore(body, attributes), Headers: attributes, Attempt: 1,
 	}
 }
 
