@@ -87,7 +87,7 @@ func TestASlowWalkRests(t *testing.T) {
 		require.InDelta(t, 1000, steps, 100, "a quarter of 80 s")
 
 		w.enqueue("customer", -time.Minute)
-		worker.Nudge()
+		worker.Nudge(time.Millisecond)
 		elapse(10 * time.Second)
 		require.Equal(t, 1, w.count(policy.StatusSent), "a lap follows the rest")
 	})
