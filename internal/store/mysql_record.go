@@ -20,9 +20,7 @@ func (m mysql) record(
 		recordSQL: s.sql[recordSentSQL], deleteSentSQL: s.sql[deleteFencedSQL],
 	}[statement]
 	if simple == "" ||
-		slices.ContainsFunc(outcomes, func(o Outcome) bool {
-			return !o.justSent() || o.External != nil
-		}) {
+		slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.justSent() }) {
 		return s.writeJSON(db, statement, outcomes)
 	}
 	byToken := map[string][]int64{}
@@ -36,9 +34,12 @@ func (m mysql) record(
 		fence = append(fence, "lease_token = ? AND id IN "+idList(ids))
 		tokens = append(tokens, token)
 	}
+	args := params{"fence": gorm.Expr(strings.Join(fence, " OR "), tokens...)}
+	if statement == recordSQL {
+		args["external"] = mysqlExternalID(outcomes)
+	}
 	err = m.chunk(db, func(tx *gorm.DB) error {
-		written := tx.Exec(ofIDs(simple, ids),
-			params{"fence": gorm.Expr(strings.Join(fence, " OR "), tokens...)})
+		written := tx.Exec(ofIDs(simple, ids), args)
 		if written.Error == nil && int(written.RowsAffected) < len(ids) {
 			return errSomeLost
 		}
@@ -48,6 +49,25 @@ func (m mysql) record(
 		return s.writeJSON(db, statement, outcomes)
 	}
 	return ids, err
+}
+
+// mysqlExternalID returns an expression for the external id that the outcomes have for a record, or
+// NULL. INTERVAL finds the position of the record by a binary search, where CASE would compare each
+// record with each outcome.
+func mysqlExternalID(outcomes []Outcome) any {
+	if !slices.ContainsFunc(outcomes, func(o Outcome) bool { return o.External != nil }) {
+		return nil
+	}
+	ids := make([]int64, len(outcomes))
+	externals := make([]any, len(outcomes))
+	for i, o := range sortedByID(outcomes) {
+		ids[i] = o.ID
+		if o.External != nil {
+			externals[i] = *o.External
+		}
+	}
+	position := "INTERVAL(id, " + idList(ids)[1:]
+	return gorm.Expr("ELT("+position+strings.Repeat(", ?", len(ids))+")", externals...)
 }
 
 // mysqlLeased finds the records of outcomes whose leases are still valid. It is followed by a
@@ -109,6 +129,7 @@ UPDATE {table} FORCE INDEX (PRIMARY) SET
 	last_error_category = NULL,
 	last_error_code = NULL,
 	last_error_text = NULL,
+	external_id = coalesce(@external, external_id),
 	sent_at = {now},
 	updated_at = {now}
 WHERE id IN {ids} AND history IS NULL AND (@fence)`

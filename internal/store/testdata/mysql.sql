@@ -502,6 +502,7 @@ UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	last_error_category = NULL,
 	last_error_code = NULL,
 	last_error_text = NULL,
+	external_id = coalesce(@external, external_id),
 	sent_at = UTC_TIMESTAMP(6),
 	updated_at = UTC_TIMESTAMP(6)
 WHERE id IN {ids} AND history IS NULL AND (@fence);
