@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,9 +37,9 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-func open(t *testing.T) *server.Server {
+func open(t *testing.T) server.Server {
 	t.Helper()
-	srv, err := server.Open(context.Background(), cluster.DSN("postgres"))
+	srv, err := server.OpenPostgres(context.Background(), cluster.DSN("postgres"))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, srv.Close(context.Background())) })
 	return srv
@@ -47,13 +48,25 @@ func open(t *testing.T) *server.Server {
 // TestEverything runs every case with every contender that takes part in it, at a tiny size. The
 // server counts no statements here: what takes the place of that is tested on the way.
 func TestEverything(t *testing.T) {
-	srv := open(t)
+	servers := map[server.Engine]server.Server{server.PostgreSQL: open(t)}
+	for _, engine := range []server.Engine{server.MySQL, server.MariaDB} {
+		if !testing.Short() {
+			srv, stop, err := startMySQL(t.Context(), engine, false)
+			require.NoError(t, err)
+			t.Cleanup(stop)
+			servers[engine] = srv
+		}
+	}
 	sizes := workload.Sizes{
 		Messages: 300, Background: 50, Period: 100 * time.Millisecond, Settle: 100 * time.Millisecond,
 		Limit: 30 * time.Second,
 	}
 	for _, c := range workload.All() {
 		t.Run(c.Case, func(t *testing.T) {
+			srv := servers[c.Engine]
+			if srv == nil {
+				t.Skip("-short starts only PostgreSQL")
+			}
 			for _, d := range contender.All() {
 				if !d.In(c.Case) {
 					continue
@@ -63,7 +76,11 @@ func TestEverything(t *testing.T) {
 					sample := c.Measure(context.Background(), srv, d, sizes, 1)
 					require.Empty(t, sample.Problem)
 					for _, column := range c.Columns {
-						if column.Key != workload.PgCPU && column.Key != workload.PgCPUS { // /proc is not everywhere
+						if strings.HasPrefix(d.Name, "no-outbox") && strings.HasPrefix(column.Title, "delay") {
+							require.NotContains(t, sample.Values, column.Key, "it has no messages")
+							continue
+						}
+						if column.Key != workload.ServerCPU && column.Key != workload.ServerCPUS { // /proc is not everywhere
 							require.Contains(t, sample.Values, column.Key)
 						}
 					}
@@ -73,22 +90,24 @@ func TestEverything(t *testing.T) {
 	}
 }
 
-// TestTargetsNameWhatIsMeasured keeps a target from being left out of every report for a typing
-// error.
+// TestTargetsNameWhatIsMeasured keeps a target or a cell of the summary from being left out of
+// every report for a typing error.
 func TestTargetsNameWhatIsMeasured(t *testing.T) {
 	cases := map[string]bool{}
 	for _, c := range workload.All() {
 		cases[c.Case] = true
 	}
+	refs := workload.Summary().Refs()
 	for _, target := range workload.Targets() {
-		for _, ref := range []report.Ref{target.Top, target.Bottom} {
-			if ref == (report.Ref{}) {
-				continue
-			}
-			require.True(t, cases[ref.Case], "%s: no case %s", target.Name, ref.Case)
-			d, ok := contender.Find(ref.Contender)
-			require.True(t, ok && d.In(ref.Case), "%s: %s is not in %s", target.Name, ref.Contender, ref.Case)
+		refs = append(refs, target.Top, target.Bottom, target.Minus)
+	}
+	for _, ref := range refs {
+		if ref == (report.Ref{}) {
+			continue
 		}
+		require.True(t, cases[ref.Case], "no case %s", ref.Case)
+		d, ok := contender.Find(ref.Contender)
+		require.True(t, ok && d.In(ref.Case), "%s is not in %s", ref.Contender, ref.Case)
 	}
 }
 

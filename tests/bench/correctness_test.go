@@ -18,7 +18,7 @@ func filled(t *testing.T) *trial.Session {
 	t.Helper()
 	d, ok := contender.Find("raw-lease")
 	require.True(t, ok)
-	s, err := trial.Start(context.Background(), open(t), d)
+	s, err := trial.Start(context.Background(), open(t), d, 0)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	_, err = s.Run(context.Background(), trial.Task{Role: trial.Prepare, Setup: true, To: few})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorm-outbox/outbox/tests/bench/internal/contender"
 	"github.com/gorm-outbox/outbox/tests/bench/internal/server"
+	"github.com/gorm-outbox/outbox/tests/internal/mysqltest"
 	"github.com/gorm-outbox/outbox/tests/internal/pgtest"
 )
 
@@ -21,8 +22,14 @@ var settings = map[string]string{
 	"shared_buffers": "512MB", "max_wal_size": "8GB", "checkpoint_timeout": "1h",
 }
 
-// startServer starts a temporary server, or connects to the one with the given DSN.
-func startServer(ctx context.Context, dsn string) (*server.Server, func(), error) {
+// startServer starts a temporary server. For PostgreSQL, it connects to the one with the given DSN
+// instead, if there is one.
+func startServer(
+	ctx context.Context, engine server.Engine, dsn string,
+) (server.Server, func(), error) {
+	if engine != server.PostgreSQL {
+		return startMySQL(ctx, engine, true)
+	}
 	stopCluster := func() {}
 	if dsn == "" {
 		cluster, err := startCluster()
@@ -31,7 +38,7 @@ func startServer(ctx context.Context, dsn string) (*server.Server, func(), error
 		}
 		dsn, stopCluster = cluster.DSN("postgres"), cluster.Stop
 	}
-	srv, err := server.Open(ctx, dsn)
+	srv, err := server.OpenPostgres(ctx, dsn)
 	if err != nil {
 		stopCluster()
 		return nil, nil, err
@@ -39,6 +46,33 @@ func startServer(ctx context.Context, dsn string) (*server.Server, func(), error
 	return srv, func() {
 		_ = srv.Close(context.WithoutCancel(ctx)) // the server may have stopped already
 		stopCluster()
+	}, nil
+}
+
+// startMySQL starts a server of MySQL or MariaDB, with as much memory as PostgreSQL gets.
+func startMySQL(
+	ctx context.Context, engine server.Engine, durable bool,
+) (server.Server, func(), error) {
+	product := mysqltest.MySQL
+	if engine == server.MariaDB {
+		product = mysqltest.MariaDB
+	}
+	var settings []string
+	if durable {
+		settings = []string{"--innodb-buffer-pool-size=512M", "--innodb-log-file-size=1G"}
+	}
+	process, err := mysqltest.Start(product, durable, settings...)
+	if err != nil {
+		return nil, nil, err
+	}
+	srv, err := server.OpenInnoDB(ctx, process.DSN(""))
+	if err != nil {
+		process.Stop()
+		return nil, nil, err
+	}
+	return srv, func() {
+		_ = srv.Close(context.WithoutCancel(ctx)) // the server is about to stop
+		process.Stop()
 	}, nil
 }
 
@@ -53,13 +87,8 @@ func startCluster() (*pgtest.Cluster, error) {
 }
 
 // describe returns the facts that influence the numbers. None of them identifies the machine.
-func describe(ctx context.Context, srv *server.Server) (map[string]string, error) {
-	facts, err := srv.Facts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	// Remove the version of the operating system's package.
-	facts["server_version"], _, _ = strings.Cut(facts["server_version"], " ")
+func describe() map[string]string {
+	facts := map[string]string{}
 	facts["processors"] = strconv.Itoa(runtime.NumCPU())
 	facts["platform"] = runtime.GOOS + "/" + runtime.GOARCH
 	facts["go"] = runtime.Version()
@@ -70,7 +99,7 @@ func describe(ctx context.Context, srv *server.Server) (map[string]string, error
 			}
 		}
 	}
-	return facts, nil
+	return facts
 }
 
 var measuredModules = []string{

@@ -1,11 +1,11 @@
 // Command bench compares this library with similar libraries and with the limits of the database.
-// It measures all of them in one run on one PostgreSQL server. It prints tables, ratios and the
-// results for the targets. The exit status is 1 if a contender lost or repeated a message.
+// It measures all of them in one run, on one server for each engine. It prints tables, ratios and
+// the results for the targets. The exit status is 1 if a contender lost or repeated a message.
 //
 //	go run . -quick
 //	go run . -workloads A,C1 -contenders outbox,raw-lease -runs 5 -json result.json
 //
-// README.md explains the workloads and has the tables of a run.
+// README.md explains the workloads.
 package main
 
 import (
@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"github.com/gorm-outbox/outbox/tests/bench/internal/report"
+	"github.com/gorm-outbox/outbox/tests/bench/internal/server"
 	"github.com/gorm-outbox/outbox/tests/bench/internal/trial"
 	"github.com/gorm-outbox/outbox/tests/bench/internal/workload"
 )
@@ -38,21 +39,19 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
-	srv, stop, err := startServer(ctx, o.dsn)
-	if err != nil {
-		return err
-	}
-	defer stop()
-	environment, err := describe(ctx, srv)
-	if err != nil {
-		return err
+	fmt.Println(renderContenders(o.contenders))
+	environment := describe()
+	var samples report.Samples
+	for _, engine := range []server.Engine{server.PostgreSQL, server.MySQL, server.MariaDB} {
+		measured, err := o.measureOn(ctx, engine, environment)
+		if err != nil {
+			return err
+		}
+		samples = append(samples, measured...)
 	}
 	fmt.Println(renderEnvironment(environment))
-	fmt.Println(renderContenders(o.contenders))
-
-	var samples report.Samples
-	for _, c := range o.cases {
-		samples = append(samples, o.measure(ctx, srv, c)...)
+	if o.quick {
+		fmt.Println(workload.Summary().Render(samples))
 	}
 	if o.before != "" {
 		fmt.Println(samples.RenderChanges(workload.Compared))

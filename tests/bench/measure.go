@@ -14,12 +14,46 @@ import (
 	"github.com/gorm-outbox/outbox/tests/bench/internal/workload"
 )
 
+// measureOn measures the cases of an engine, and adds the facts about its server to environment.
+// The server runs only meanwhile, so that its background work does not disturb other engines.
+func (o options) measureOn(
+	ctx context.Context, engine server.Engine, environment map[string]string,
+) (samples report.Samples, err error) {
+	cases := slices.DeleteFunc(slices.Clone(o.cases), func(c workload.Case) bool {
+		return c.Engine != engine || len(o.taking(c)) == 0
+	})
+	if len(cases) == 0 || ctx.Err() != nil {
+		return nil, nil
+	}
+	srv, stop, err := startServer(ctx, engine, o.dsn)
+	if err != nil {
+		return nil, err
+	}
+	defer stop()
+	facts, err := srv.Facts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for name, value := range facts {
+		environment[string(engine)+" "+name] = value
+	}
+	for _, c := range cases {
+		samples = append(samples, o.measure(ctx, srv, c)...)
+	}
+	return samples, nil
+}
+
+// taking returns the contenders to measure in a case.
+func (o options) taking(c workload.Case) []contender.Definition {
+	return slices.DeleteFunc(slices.Clone(o.contenders), func(d contender.Definition) bool {
+		return !d.In(c.Case) || o.quick && !workload.Summary().Needs(c.Case, d.Name)
+	})
+}
+
 // measure runs all repetitions of a case and prints its table. In each repetition every contender
 // runs once.
-func (o options) measure(ctx context.Context, srv *server.Server, c workload.Case) report.Samples {
-	taking := slices.DeleteFunc(slices.Clone(o.contenders), func(d contender.Definition) bool {
-		return !d.In(c.Case)
-	})
+func (o options) measure(ctx context.Context, srv server.Server, c workload.Case) report.Samples {
+	taking := o.taking(c)
 	var samples report.Samples
 	for run := range o.runs {
 		for _, d := range o.turns(taking, run) {

@@ -22,19 +22,16 @@ type options struct {
 	contenders []contender.Definition
 	sizes      workload.Sizes
 	runs       int
+	quick      bool // measure only what the summary needs
 	dsn        string
 	jsonFile   string
 	before     string            // an earlier build of this program
 	given      map[string]string // the value of each flag, for the report
 }
 
-// quick holds the flags of -quick, which takes about three minutes. Flags on the command line take
-// precedence.
+// quick holds the flags of -quick. Flags on the command line take precedence.
 var quick = map[string]string{
-	"workloads": "A8,A32,B,C1,D20ms,E,G",
-	"contenders": "outbox,outbox-1000,outbox-keys,outbox-delete,outbox-wake,raw-lease," +
-		"river-tuned,no-outbox-gorm",
-	"n": "20000", "runs": "3", "period": "1s", "settle": "1s", "limit": "10s",
+	"n": "40000", "runs": "3", "period": "1500ms", "settle": "500ms", "limit": "10s",
 }
 
 func parseOptions(args []string, complain io.Writer) (options, error) {
@@ -42,8 +39,8 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.SetOutput(complain)
 	cases := flags.String(
-		"workloads", "A,B,C,D,E,F,X,G",
-		"`cases` to measure, as prefixes of their names: "+strings.Join(caseNames(), " "),
+		"workloads", "",
+		"`cases` to measure, as prefixes of their names; default: all of "+strings.Join(caseNames(), " "),
 	)
 	names := flags.String(
 		"contenders", "",
@@ -53,11 +50,11 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 	flags.IntVar(&o.sizes.Background, "background", 1_000_000, "other `rows` in the table for F")
 	flags.DurationVar(
 		&o.sizes.Period, "period", 5*time.Second,
-		"`duration` of A; E takes five times as long, G twice as long",
+		"`duration` of A and L8; L200, E and G take twice as long",
 	)
 	flags.DurationVar(
 		&o.sizes.Settle, "settle", 2*time.Second,
-		"`time` for workers to start before E and G are measured",
+		"`time` for workers to start before L, E and G are measured",
 	)
 	flags.DurationVar(
 		&o.sizes.Limit, "limit", 20*time.Second,
@@ -66,17 +63,18 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 	flags.IntVar(&o.runs, "runs", 5, "`repetitions`; the median counts")
 	flags.StringVar(
 		&o.dsn, "dsn", "",
-		"`URL` of a server, postgres://user@host:port/database; default: a temporary one",
+		"`URL` of a PostgreSQL server, postgres://user@host:port/database; default: a temporary one",
 	)
 	flags.StringVar(&o.jsonFile, "json", "", "`file` for all measurements")
 	flags.StringVar(&o.before, "before", "", "`program`: an earlier build of this one, to compare with")
-	fast := flags.Bool(
-		"quick", false, "measure a selection in about three minutes; other flags take precedence",
+	flags.BoolVar(
+		&o.quick, "quick", false,
+		"measure only the table of docs/performance.md; other flags take precedence",
 	)
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
-	if *fast {
+	if o.quick {
 		useQuick(flags)
 	}
 	var casesErr, namesErr error

@@ -1,5 +1,5 @@
 // Package contender contains everything that is measured, with a common interface: this library,
-// similar libraries, and two hand-written limits of the database.
+// similar libraries, and hand-written limits of the database.
 package contender
 
 import (
@@ -64,7 +64,8 @@ type Store struct {
 // Options holds the arguments of Definition.Open.
 type Options struct {
 	DSN   string
-	Conns int // largest number of simultaneous transactions
+	MySQL bool // the server is MySQL or MariaDB, not PostgreSQL
+	Conns int  // largest number of simultaneous transactions
 }
 
 // Definition describes a contender and opens it.
@@ -92,7 +93,7 @@ func (d Definition) In(name string) bool {
 
 // All returns the contenders in the order of the tables.
 func All() []Definition {
-	return slices.Concat(outboxes, limits, rivers, gues, watermills, plain)
+	return slices.Concat(outboxes, limits, mysqlLimits, rivers, gues, watermills, plain)
 }
 
 // Find returns the contender with the given name.

@@ -4,13 +4,17 @@ import (
 	"context"
 	"time"
 
+	"gorm.io/driver/mysql"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
 )
 
 // app is an application that uses GORM with its default settings and a sufficiently large pool.
-type app struct{ db *gorm.DB }
+type app struct {
+	db    *gorm.DB
+	mysql bool
+}
 
 // order is the model of the app.
 type order struct {
@@ -21,7 +25,11 @@ type order struct {
 }
 
 func openApp(o Options) (app, error) {
-	db, err := gorm.Open(postgres.Open(o.DSN), &gorm.Config{Logger: logger.Discard})
+	dialector := postgres.Open(o.DSN)
+	if o.MySQL {
+		dialector = mysql.Open(o.DSN)
+	}
+	db, err := gorm.Open(dialector, &gorm.Config{Logger: logger.Discard})
 	if err != nil {
 		return app{}, err
 	}
@@ -32,7 +40,7 @@ func openApp(o Options) (app, error) {
 	pool.SetMaxOpenConns(o.Conns)
 	// With the default of two, most transactions would open a new connection.
 	pool.SetMaxIdleConns(o.Conns)
-	return app{db}, nil
+	return app{db, o.MySQL}, nil
 }
 
 // Close closes the pool.
@@ -42,7 +50,16 @@ func (a app) Close() {
 	}
 }
 
+const mysqlOrders = `CREATE TABLE orders (
+	id bigint AUTO_INCREMENT PRIMARY KEY, customer text NOT NULL, total bigint NOT NULL, created_at datetime(6) NOT NULL)`
+
+// mysqlNumber is the Store.Number of a column named payload.
+const mysqlNumber = `CAST(JSON_EXTRACT(payload, '$.n') AS SIGNED)`
+
 func (a app) setup(ctx context.Context) error {
+	if a.mysql {
+		return a.db.WithContext(ctx).Exec(mysqlOrders).Error
+	}
 	return a.db.WithContext(ctx).Exec(ordersSchema).Error
 }
 

@@ -2,8 +2,11 @@ package contender
 
 import (
 	"bytes"
+	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 )
@@ -23,6 +26,17 @@ var padding = strings.Repeat("abcdefghij ", PayloadSize/11+1)
 func Payload(n int) []byte {
 	head := fmt.Sprintf(`{"n":%d,"note":"`, n)
 	return []byte(head + padding[:PayloadSize-len(head)-2] + `"}`)
+}
+
+// providerID returns an id such as a provider gives to a message: 32 random hexadecimal digits.
+// Random ids cost an index more than ascending ones.
+func providerID() string {
+	var bits [16]byte
+	binary.LittleEndian.PutUint64(bits[:], rand.Uint64())
+	binary.LittleEndian.PutUint64(bits[8:], rand.Uint64())
+	var digits [2 * len(bits)]byte
+	hex.Encode(digits[:], bits[:])
+	return string(digits[:])
 }
 
 var numberKey = []byte(`"n":`)

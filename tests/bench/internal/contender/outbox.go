@@ -17,7 +17,8 @@ var outboxes = []Definition{
 	{
 		Name:  "outbox",
 		About: "this library with its defaults: Concurrency 20, PollInterval 1 s",
-		Cases: []string{"A", "B", "C1", "E", "G"}, Open: outboxConfig{}.open,
+		Cases: []string{"A", "B", "C1", "E", "G", "L", "net-", "mysql-", "mariadb-"},
+		Open:  outboxConfig{}.open,
 	},
 	{
 		Name: "outbox-1000", About: "BatchSize 1000",
@@ -41,28 +42,32 @@ var outboxes = []Definition{
 	},
 	{
 		Name: "outbox-order-10", About: "BatchSize 1000, and an ordering key out of 10 on every message",
-		Cases: []string{"C1", "X"}, Open: outboxConfig{batchSize: 1000, ordered: 10}.open,
+		Cases: walks, Open: outboxConfig{batchSize: 1000, ordered: 10}.open,
 	},
 	{
 		Name:  "outbox-order-10000",
 		About: "BatchSize 1000, and an ordering key out of 10,000 on every message",
-		Cases: []string{"C1", "X"}, Open: outboxConfig{batchSize: 1000, ordered: 10_000}.open,
+		Cases: walks, Open: outboxConfig{batchSize: 1000, ordered: 10_000}.open,
 	},
 	{
 		Name: "outbox-fair-1", About: "BatchSize 1000, Plugin{Fair: true} and 1 tenant",
-		Cases: []string{"C1", "X"}, Open: outboxConfig{batchSize: 1000, tenants: 1}.open,
+		Cases: walks, Open: outboxConfig{batchSize: 1000, tenants: 1}.open,
 	},
 	{
 		Name: "outbox-fair-10000", About: "BatchSize 1000, Plugin{Fair: true} and 10,000 tenants",
-		Cases: []string{"C1"}, Open: outboxConfig{batchSize: 1000, tenants: 10_000}.open,
+		Cases: []string{"C1", "mysql-C1", "mariadb-C1"},
+		Open:  outboxConfig{batchSize: 1000, tenants: 10_000}.open,
 	},
 	{
 		Name:  "outbox-wake",
 		About: "the defaults with Plugin{WakeUp: true} and a pgwake listener in the worker",
-		Cases: []string{"A8", "A32", "E", "X", "G"},
+		Cases: []string{"A8", "A32", "E", "X", "G", "L"},
 		Open:  outboxConfig{plugin: outbox.Plugin{WakeUp: true}}.open,
 	},
 }
+
+// walks are the cases for ordering keys and fair claims.
+var walks = []string{"C1", "X", "mysql-C1", "mariadb-C1"}
 
 // outboxConfig holds the options that differ between the entries.
 type outboxConfig struct {
@@ -144,7 +149,7 @@ func (c *outboxed) Bulk(ctx context.Context, from, to int) error {
 func (c *outboxed) Drain(ctx context.Context, w Work) error {
 	handler := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
 		w.Handle(ctx, d.Payload)
-		return "", nil
+		return providerID(), nil
 	})
 	transports := map[string]outbox.Transport{topic: handler}
 	if c.cfg.perCall > 0 {
@@ -194,7 +199,7 @@ func (c *outboxed) Background(ctx context.Context, kind Background, rows int) er
 	}
 	if kind == SentRows {
 		sent := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
-			return "", nil
+			return providerID(), nil
 		})
 		processor, err := outbox.NewProcessor(
 			c.db, outbox.ProcessorConfig{Transports: map[string]outbox.Transport{topic: sent}},
@@ -211,14 +216,19 @@ func (c *outboxed) Background(ctx context.Context, kind Background, rows int) er
 		return err
 	}
 	defer db.Close()
-	return db.multiply(ctx, outbox.DefaultTable, rows, map[string]string{"due_at": due})
+	return db.multiply(ctx, outbox.DefaultTable, rows, map[string]string{
+		"due_at": due, "external_id": "md5(external_id || random())",
+	})
 }
 
 // Store returns the table of the records.
 func (c *outboxed) Store() Store {
-	finished := "status = 'sent' AND attempts = 1"
+	finished := "status = 'sent' AND attempts = 1 AND external_id IS NOT NULL"
 	if c.cfg.plugin.DeleteSent {
 		finished = "false"
+	}
+	if c.mysql {
+		return Store{Table: outbox.DefaultTable, Number: mysqlNumber, Finished: finished}
 	}
 	return Store{Table: outbox.DefaultTable, Number: "(payload->>'n')::bigint", Finished: finished}
 }
@@ -227,8 +237,10 @@ func (c *outboxed) Store() Store {
 func (w Work) handleAll(
 	ctx context.Context, ds []outbox.Delivery,
 ) ([]outbox.BatchResult, error) {
-	for _, d := range ds {
+	results := make([]outbox.BatchResult, len(ds))
+	for i, d := range ds {
 		w.Handle(ctx, d.Payload)
+		results[i].ExternalID = providerID()
 	}
-	return make([]outbox.BatchResult, len(ds)), nil
+	return results, nil
 }

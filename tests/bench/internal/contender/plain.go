@@ -10,7 +10,7 @@ import (
 var plain = []Definition{
 	{
 		Name: "no-outbox-gorm", About: "the same GORM transaction without a message",
-		Cases: []string{"A"},
+		Cases: []string{"A", "L8", "net-L8", "mysql-L8", "mysql-net-L8", "mariadb-L8"},
 		Open: func(_ context.Context, o Options) (Contender, error) {
 			app, err := openApp(o)
 			return withoutGORM{app: app}, err
@@ -18,7 +18,7 @@ var plain = []Definition{
 	},
 	{
 		Name: "no-outbox-pgx", About: "the same pgx transaction without a message",
-		Cases: []string{"A"},
+		Cases: []string{"A", "L8", "net-L8"},
 		Open: func(ctx context.Context, o Options) (Contender, error) {
 			db, err := openDatabase(ctx, o, 1)
 			return withoutPgx{database: db}, err

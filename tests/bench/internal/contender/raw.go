@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"gorm.io/gorm"
 )
 
 // limits contains the limits of the database: pgx code with only a lease, a fence and batches. It
@@ -16,8 +17,10 @@ var limits = []Definition{
 		Name: "raw-lease",
 		About: "own pgx code: batched claim (the lease moves available_at, in the index) with " +
 			"prefetch, fenced batched completion",
-		Cases: []string{"A", "B", "C", "D", "E", "F-sent", "F-future", "F-plain", "X", "G1"},
-		Open:  rawLease.open,
+		Cases: []string{
+			"A", "B", "C", "D", "E", "F-sent", "F-future", "F-plain", "X", "G1", "L", "net-",
+		},
+		Open: rawLease.open,
 	},
 	{
 		Name: "raw-hot",
@@ -25,6 +28,41 @@ var limits = []Definition{
 			"the row",
 		Cases: []string{"C", "D", "X"}, Open: rawHot.open,
 	},
+	rawInGORM,
+}
+
+// rawInGORM is the least that a message can add to a transaction of GORM, if its id is returned.
+var rawInGORM = Definition{
+	Name: "raw-gorm", About: "the insert of raw-lease through database/sql, returning the id",
+	Cases: []string{"A"},
+	Open: func(ctx context.Context, o Options) (Contender, error) {
+		app, err := openApp(o)
+		if err != nil {
+			return nil, err
+		}
+		c, err := rawLease.open(ctx, o)
+		return gormRaw{c, app}, err
+	},
+}
+
+// gormRaw is raw-lease with the transactions of an app that uses GORM.
+type gormRaw struct {
+	Contender
+	app app
+}
+
+// EnqueueTx inserts one row.
+func (c gormRaw) EnqueueTx(ctx context.Context, n int) error {
+	return c.app.order(ctx, n, func(tx *gorm.DB) error {
+		row := tx.Statement.ConnPool.QueryRowContext(ctx, rawInsert+" RETURNING id", Payload(n))
+		return row.Scan(new(int64))
+	})
+}
+
+// Close closes both pools.
+func (c gormRaw) Close() {
+	c.app.Close()
+	c.Contender.Close()
 }
 
 // rawQueue holds the SQL statements of a limit.
@@ -82,13 +120,22 @@ type rawClaim struct {
 	payload   []byte
 }
 
-// Drain runs a goroutine that claims one batch ahead, several handlers, and a goroutine that
+// leases is the database side of a hand-written queue.
+type leases interface {
+	claimBatch(ctx context.Context) ([]rawClaim, error)
+	completeBatch(ctx context.Context, ids, tokens []int64) error
+}
+
+// Drain delivers with drainRaw.
+func (c *raw) Drain(ctx context.Context, w Work) error { return drainRaw(ctx, c, w) }
+
+// drainRaw runs a goroutine that claims one batch ahead, several handlers, and a goroutine that
 // completes messages.
-func (c *raw) Drain(ctx context.Context, w Work) error {
+func drainRaw(ctx context.Context, c leases, w Work) error {
 	claimed, handled := make(chan rawClaim, rawBatch), make(chan rawClaim, rawBatch)
 	var claimErr, completeErr error
 	var handlers, ends sync.WaitGroup
-	ends.Go(func() { claimErr = c.claimAll(ctx, claimed) })
+	ends.Go(func() { claimErr = claimAll(ctx, c, claimed) })
 	for range max(w.Concurrency, rawHandlers) {
 		handlers.Go(func() {
 			for m := range claimed {
@@ -97,7 +144,7 @@ func (c *raw) Drain(ctx context.Context, w Work) error {
 			}
 		})
 	}
-	ends.Go(func() { completeErr = c.completeAll(context.WithoutCancel(ctx), handled) })
+	ends.Go(func() { completeErr = completeAll(context.WithoutCancel(ctx), c, handled) })
 	handlers.Wait()
 	close(handled)
 	ends.Wait()
@@ -107,7 +154,7 @@ func (c *raw) Drain(ctx context.Context, w Work) error {
 	return completeErr
 }
 
-func (c *raw) claimAll(ctx context.Context, claimed chan<- rawClaim) error {
+func claimAll(ctx context.Context, c leases, claimed chan<- rawClaim) error {
 	defer close(claimed)
 	for ctx.Err() == nil {
 		// A cancelled claim could have taken leases, so it always finishes.
@@ -142,8 +189,13 @@ func (c *raw) claimBatch(ctx context.Context) ([]rawClaim, error) {
 	return batch, rows.Err()
 }
 
+func (c *raw) completeBatch(ctx context.Context, ids, tokens []int64) error {
+	_, err := c.pool.Exec(ctx, c.complete, ids, tokens)
+	return err
+}
+
 // completeAll continues after an error, because the handlers wait for it.
-func (c *raw) completeAll(ctx context.Context, handled <-chan rawClaim) (err error) {
+func completeAll(ctx context.Context, c leases, handled <-chan rawClaim) (err error) {
 	for first := range handled {
 		ids, tokens := []int64{first.id}, []int64{first.token}
 		flush := time.NewTimer(rawFlush)
@@ -158,7 +210,7 @@ func (c *raw) completeAll(ctx context.Context, handled <-chan rawClaim) (err err
 			}
 		}
 		flush.Stop()
-		if _, failed := c.pool.Exec(ctx, c.complete, ids, tokens); failed != nil {
+		if failed := c.completeBatch(ctx, ids, tokens); failed != nil {
 			err = failed
 		}
 	}

@@ -16,16 +16,16 @@ var rivers = []Definition{
 	{
 		Name:  "river-default",
 		About: "River: MaxWorkers 100, FetchCooldown 100 ms, FetchPollInterval 1 s",
-		Cases: []string{"A", "C", "D", "E", "G"}, Open: riverConfig{workers: 100}.open,
+		Cases: []string{"A", "C", "D", "E", "G", "L"}, Open: riverConfig{workers: 100}.open,
 	},
 	{
 		Name: "river-tuned", About: "MaxWorkers 10000, FetchCooldown 5 ms: its plateau in a sweep",
-		Cases: []string{"B", "C", "F", "X"},
+		Cases: []string{"A8", "B", "C", "F", "X", "L", "net-"},
 		Open:  riverConfig{workers: 10000, cooldown: 5 * time.Millisecond}.open,
 	},
 	{
 		Name: "river-lowlat", About: "MaxWorkers 1000, FetchCooldown 1 ms",
-		Cases: []string{"D", "E", "G"},
+		Cases: []string{"D", "E", "G", "L"},
 		Open:  riverConfig{workers: 1000, cooldown: time.Millisecond}.open,
 	},
 }

@@ -16,12 +16,12 @@ var watermills = []Definition{
 	{
 		Name:  "watermill-default",
 		About: "Watermill-SQL, Postgres queue schema: batch 100, ack by UPDATE, poll 1 s",
-		Cases: []string{"A", "C1", "E", "F-plain", "F-sent", "G"},
+		Cases: []string{"A", "C1", "E", "F-plain", "F-sent", "G", "L"},
 		Open:  watermillConfig{finished: "acked"}.open,
 	},
 	{
 		Name: "watermill-tuned", About: "batch 1000, DeleteOnAck, poll 10 ms",
-		Cases: []string{"B", "C", "D", "E", "X", "G"},
+		Cases: []string{"A8", "B", "C", "D", "E", "X", "G", "L", "net-"},
 		Open: watermillConfig{
 			schema:  sql.PostgreSQLQueueSchema{SubscribeBatchSize: 1000},
 			offsets: sql.PostgreSQLQueueOffsetsAdapter{DeleteOnAck: true},

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -167,15 +168,16 @@ func (l *Ledger) find(times int64) int {
 	return -1
 }
 
-// Latencies returns the time from commit to handler for every message that has both. It is zero if
-// the handler started before the commit returned to the enqueuing process.
-func (l *Ledger) Latencies() []time.Duration {
+// Latencies returns the sorted times from commit to handler of the messages from ≤ n < to that have
+// both. A time is zero if the handler started before the commit returned to the enqueuing process.
+func (l *Ledger) Latencies(from, to int) []time.Duration {
 	var latencies []time.Duration
-	for n := range l.size {
+	for n := from; n < to; n++ {
 		committed, started := l.committed(n).Load(), l.started(n).Load()
 		if committed != 0 && started != 0 {
 			latencies = append(latencies, time.Duration(max(started-committed, 0)))
 		}
 	}
+	slices.Sort(latencies)
 	return latencies
 }

@@ -62,7 +62,8 @@ func TestLatencies(t *testing.T) {
 	l.Start(1) // before its commit was known
 	l.Commit(1)
 	l.Commit(2) // never started
-	latencies := l.Latencies()
+	latencies := l.Latencies(0, l.size)
 	require.Len(t, latencies, 2)
-	require.Zero(t, latencies[1])
+	require.Zero(t, latencies[0])
+	require.Len(t, l.Latencies(1, 3), 1)
 }

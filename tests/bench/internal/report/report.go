@@ -90,6 +90,18 @@ func (s Samples) Spread(r Ref) (Spread, bool) {
 // repetition usually affects both numbers, so the ratio varies less.
 func (s Samples) Ratio(top, bottom Ref) (Spread, bool) { return spread(s.ratios(top, bottom)) }
 
+// Difference subtracts two numbers for each repetition and summarizes the differences.
+func (s Samples) Difference(from, minus Ref) (Spread, bool) {
+	var differences []float64
+	others := s.values(minus)
+	for run, v := range s.values(from) {
+		if other, ok := others[run]; ok {
+			differences = append(differences, v-other)
+		}
+	}
+	return spread(differences)
+}
+
 func (s Samples) ratios(top, bottom Ref) (ratios []float64) {
 	divisors := s.values(bottom)
 	for run, v := range s.values(top) {

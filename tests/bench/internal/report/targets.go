@@ -2,11 +2,13 @@ package report
 
 import "fmt"
 
-// Target is a goal for this library. It applies to Top, or to Top divided by Bottom.
+// Target is a goal for this library. It applies to Top, to Top divided by Bottom, or to Top less
+// Minus.
 type Target struct {
 	Name   string
 	Top    Ref
 	Bottom Ref     // zero: do not divide
+	Minus  Ref     // zero: do not subtract
 	Scale  float64 // factor for the number; zero: 1
 	AtMost bool    // lower is better
 	Floor  float64 // the required value
@@ -30,6 +32,9 @@ func (s Samples) Judge(targets []Target) []Outcome {
 		reached, ok := s.Spread(t.Top)
 		if t.Bottom != (Ref{}) {
 			reached, ok = s.Ratio(t.Top, t.Bottom)
+		}
+		if t.Minus != (Ref{}) {
+			reached, ok = s.Difference(t.Top, t.Minus)
 		}
 		if !ok {
 			continue

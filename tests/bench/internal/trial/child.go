@@ -79,7 +79,9 @@ func perform(ctx context.Context, task Task, begin func() error, report func(Res
 	if !ok {
 		return fmt.Errorf("no contender %q", task.Contender)
 	}
-	c, err := definition.Open(ctx, contender.Options{DSN: task.DSN, Conns: conns(task)})
+	c, err := definition.Open(ctx, contender.Options{
+		DSN: task.DSN, MySQL: task.MySQL, Conns: conns(task),
+	})
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
@@ -121,6 +123,9 @@ func perform(ctx context.Context, task Task, begin func() error, report func(Res
 // conns returns the largest number of simultaneous transactions of a task.
 func conns(task Task) int {
 	const workers, spare = 10, 2 // a few more than any contender needs
+	if task.Role == Live {
+		return workers + task.Goroutines
+	}
 	return max(workers, task.Goroutines+spare, task.Concurrency)
 }
 

@@ -26,6 +26,7 @@ var roles = map[Role]func(Task, contender.Contender, *ledger.Ledger) job{
 	Drain: func(t Task, c contender.Contender, l *ledger.Ledger) job {
 		return job{run: t.drain(c, l)}
 	},
+	Live: Task.live,
 	Idle: func(t Task, c contender.Contender, _ *ledger.Ledger) job { return t.idle(c) },
 }
 

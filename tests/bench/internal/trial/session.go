@@ -3,6 +3,7 @@ package trial
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/gorm-outbox/outbox/tests/bench/internal/contender"
 	"github.com/gorm-outbox/outbox/tests/bench/internal/ledger"
+	"github.com/gorm-outbox/outbox/tests/bench/internal/network"
 	"github.com/gorm-outbox/outbox/tests/bench/internal/server"
 	"github.com/jackc/pgx/v5"
 )
@@ -25,11 +27,14 @@ type Session struct {
 	Ledger    *ledger.Ledger // nil until OpenLedger
 
 	program  string // runs the tasks
-	server   *server.Server
+	server   server.Server
+	mysql    bool
 	database string
 	dsn      string
+	remote   string         // the DSN of measured processes, which may lead through the proxy
+	proxy    *network.Proxy // nil: none
 	dir      string
-	conn     *pgx.Conn // to the measured database; idle during measurements
+	conn     *sql.DB // one connection to the measured database; idle during measurements
 	store    contender.Store
 
 	connections int // number of connections of this process to the measured database
@@ -37,8 +42,11 @@ type Session struct {
 
 var databases atomic.Int64
 
-// Start creates a database for a contender and returns its session.
-func Start(ctx context.Context, s *server.Server, c contender.Definition) (_ *Session, err error) {
+// Start creates a database for a contender and returns its session. delay is added to each round
+// trip of the measured processes.
+func Start(
+	ctx context.Context, s server.Server, c contender.Definition, delay time.Duration,
+) (_ *Session, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -47,6 +55,7 @@ func Start(ctx context.Context, s *server.Server, c contender.Definition) (_ *Se
 		Contender: c.Name, program: cmp.Or(c.Before, self), server: s,
 		database: fmt.Sprintf("bench_%d_%d", os.Getpid(), databases.Add(1)),
 	}
+	_, session.mysql = s.(*server.InnoDB)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, session.Close())
@@ -58,10 +67,13 @@ func Start(ctx context.Context, s *server.Server, c contender.Definition) (_ *Se
 	if session.dir, err = os.MkdirTemp("", "outbox-bench-"); err != nil {
 		return nil, err
 	}
-	if session.conn, err = pgx.Connect(ctx, session.dsn); err != nil {
+	if session.conn, err = s.Connect(session.dsn); err != nil {
 		return nil, err
 	}
-	opened, err := c.Open(ctx, contender.Options{DSN: session.dsn, Conns: 1})
+	if err := errors.Join(session.conn.PingContext(ctx), session.delay(delay)); err != nil {
+		return nil, err
+	}
+	opened, err := c.Open(ctx, contender.Options{DSN: session.dsn, MySQL: session.mysql, Conns: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -69,6 +81,20 @@ func Start(ctx context.Context, s *server.Server, c contender.Definition) (_ *Se
 	session.connections++
 	session.store = opened.Store()
 	return session, nil
+}
+
+// delay puts a proxy between the measured processes and the server, unless d is zero.
+func (s *Session) delay(d time.Duration) (err error) {
+	if s.remote = s.dsn; d == 0 {
+		return nil
+	}
+	s.remote, err = s.server.Behind(s.dsn, func(target string) (_ string, err error) {
+		if s.proxy, err = network.Start(target, d); err != nil {
+			return "", err
+		}
+		return s.proxy.Addr(), nil
+	})
+	return err
 }
 
 // Close deletes the database and the files.
@@ -79,7 +105,10 @@ func (s *Session) Close() error {
 		err = s.Ledger.Close()
 	}
 	if s.conn != nil {
-		err = errors.Join(err, s.conn.Close(ctx))
+		err = errors.Join(err, s.conn.Close())
+	}
+	if s.proxy != nil {
+		s.proxy.Close()
 	}
 	return errors.Join(err, s.server.DropDatabase(ctx, s.database), os.RemoveAll(s.dir))
 }
@@ -99,12 +128,17 @@ func (s *Session) ledgerPath() string { return filepath.Join(s.dir, "ledger") }
 
 // Exec executes a statement in the measured database.
 func (s *Session) Exec(ctx context.Context, statement string) error {
-	_, err := s.conn.Exec(ctx, statement)
+	_, err := s.conn.ExecContext(ctx, statement)
 	return err
 }
 
+// Analyze updates the statistics of the query planner, as the server does by itself in production.
+func (s *Session) Analyze(ctx context.Context) error {
+	return s.Exec(ctx, s.server.Analyze(cmp.Or(s.store.Table, "orders")))
+}
+
 // HoldSnapshot opens a transaction that prevents the database from removing rows that are deleted
-// from now on. release ends it.
+// from now on. release ends it. It works only on PostgreSQL.
 func (s *Session) HoldSnapshot(ctx context.Context) (release func(), err error) {
 	conn, err := pgx.Connect(ctx, s.dsn)
 	if err != nil {
@@ -149,7 +183,10 @@ func (s *Session) Run(ctx context.Context, tasks ...Task) (m Measured, err error
 		}
 	}()
 	for _, task := range tasks {
-		task.Contender, task.DSN = s.Contender, s.dsn
+		task.Contender, task.DSN, task.MySQL = s.Contender, s.remote, s.mysql
+		if task.Role == Prepare {
+			task.DSN = s.dsn
+		}
 		if s.Ledger != nil {
 			task.Ledger = s.ledgerPath()
 		}
@@ -200,6 +237,11 @@ func (s *Session) after(ctx context.Context, processes []*process) (server.Usage
 func (s *Session) begin(ctx context.Context, processes []*process) (server.Usage, error) {
 	for _, p := range processes {
 		if err := p.ready(); err != nil {
+			return server.Usage{}, err
+		}
+	}
+	if processes[0].task.Role == Live { // its table was empty until it warmed up
+		if err := s.Analyze(ctx); err != nil {
 			return server.Usage{}, err
 		}
 	}

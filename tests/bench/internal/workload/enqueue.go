@@ -22,7 +22,7 @@ func enqueue(goroutines int) Case {
 				{Title: "tx/s", Key: Rate, Range: true}, {Title: "p50 ms", Key: P50},
 				{Title: "p99 ms", Key: P99},
 			}, costColumns...),
-			Against: []string{"no-outbox-gorm", "no-outbox-pgx"},
+			Against: []string{plainGORM, plainPgx},
 		},
 		measure: func(ctx context.Context, s *trial.Session, z Sizes) (values, error) {
 			if err := prepare(ctx, s, 0); err != nil {

@@ -17,7 +17,7 @@ func idle(topics int) Case {
 			Case:  fmt.Sprintf("G%d", topics),
 			About: fmt.Sprintf("an idle worker, per second; topics: %d", topics),
 			Columns: []report.Column{
-				{Title: "statements", Key: StatementsS, Range: true}, {Title: "PG ms", Key: PgCPUS},
+				{Title: "statements", Key: StatementsS, Range: true}, {Title: "server ms", Key: ServerCPUS},
 				{Title: "client ms", Key: ClientCPUS},
 			},
 		},
@@ -37,7 +37,7 @@ func idle(topics int) Case {
 				ClientCPUS:  millis(m.CPU) / seconds,
 			}
 			if m.Server.KnowsCPU {
-				v[PgCPUS] = millis(m.Server.CPU) / seconds
+				v[ServerCPUS] = millis(m.Server.CPU) / seconds
 			}
 			return v, nil
 		},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/gorm-outbox/outbox/tests/bench/internal/report"
@@ -48,7 +47,7 @@ var latencies = []Case{{
 func arrive(
 	ctx context.Context, s *trial.Session, z Sizes, first int,
 ) (times []time.Duration, m trial.Measured, err error) {
-	period := 5 * z.Period
+	period := 2 * z.Period
 	messages := max(int(arrivals*period.Seconds()), 1)
 	if err := s.OpenLedger(first + messages); err != nil {
 		return nil, m, err
@@ -60,7 +59,5 @@ func arrive(
 			Settle: z.Settle,
 		},
 	)
-	times = s.Ledger.Latencies()
-	slices.Sort(times)
-	return times, m, err
+	return s.Ledger.Latencies(first, first+messages), m, err
 }

@@ -6,7 +6,13 @@ import (
 	"github.com/gorm-outbox/outbox/tests/bench/internal/report"
 )
 
-const ours, raw, river = "outbox-1000", "raw-lease", "river-tuned"
+// Contenders that many targets and rows of the summary name.
+const (
+	defaults, ours      = "outbox", "outbox-1000"
+	raw, rawMySQL       = "raw-lease", "raw-mysql"
+	river, watermill    = "river-tuned", "watermill-tuned"
+	plainGORM, plainPgx = "no-outbox-gorm", "no-outbox-pgx"
+)
 
 func ref(name, contender, key string) report.Ref {
 	return report.Ref{Case: name, Contender: contender, Key: key}
@@ -68,7 +74,25 @@ func Targets() []report.Target {
 			Name: "C1: client CPU ÷ raw-lease's", Top: ref("C1", ours, ClientCPU), Bottom: ref("C1", raw, ClientCPU),
 			AtMost: true, Floor: 4, Aim: 2,
 		},
-	}, walkTargets, deleteTargets)
+	}, walkTargets, deleteTargets, appTargets)
+}
+
+// appTargets are those of an application that enqueues and delivers with the defaults.
+var appTargets = []report.Target{
+	{Name: "L200: p50 in ms", Top: ref("L200", defaults, P50), AtMost: true, Floor: 5},
+	{Name: "L200: p99 in ms", Top: ref("L200", defaults, P99), AtMost: true, Floor: 20},
+	{
+		Name: "L8: tx/s with a delivered message ÷ without", Top: rate("L8", defaults),
+		Bottom: rate("L8", plainGORM), Floor: 0.62,
+	},
+	{
+		Name: "A8: client µs that Enqueue adds", Top: ref("A8", defaults, ClientCPU),
+		Minus: ref("A8", plainGORM, ClientCPU), AtMost: true, Floor: 25,
+	},
+	{
+		Name: "mysql-C1: ÷ raw-mysql", Top: rate("mysql-C1", defaults),
+		Bottom: rate("mysql-C1", rawMySQL), Floor: 0.7,
+	},
 }
 
 // walkTargets compare the claims that walk over ordering keys or tenants with the plain one.

@@ -19,14 +19,16 @@ import (
 type Sizes struct {
 	Messages   int           // messages in a drain and in a bulk enqueue
 	Background int           // other rows in the table in F
-	Period     time.Duration // duration of A; E takes 5 times as long, G twice as long
-	Settle     time.Duration // time for workers to start before E and G are measured
+	Period     time.Duration // duration of A and L8; L200, E and G take twice as long
+	Settle     time.Duration // time for workers to start before L, E and G are measured
 	Limit      time.Duration // time after which a drain is stopped
 }
 
 // Case is one kind of measurement.
 type Case struct {
 	report.Table
+	Engine  server.Engine
+	delay   time.Duration // added to each round trip
 	measure func(ctx context.Context, s *trial.Session, z Sizes) (values, error)
 }
 
@@ -36,7 +38,7 @@ type values = map[string]float64
 // Keys of values.
 const (
 	Rate        = "rate"             // messages or transactions per second
-	PgCPU       = "pg_us"            // CPU of the whole server per message, in microseconds
+	ServerCPU   = "server_us"        // CPU of the whole server per message, in microseconds
 	ClientCPU   = "client_us"        // CPU of the measuring processes per message, in microseconds
 	Allocs      = "allocs"           // allocations of the measuring processes per message
 	AllocBytes  = "alloc_bytes"      // allocated bytes per message
@@ -51,35 +53,66 @@ const (
 	SecondFirst = "second_first"     // rate of the second round divided by that of the first
 	LastFirst   = "last_first"       // rate of the last tenth of both rounds divided by the first
 	StatementsS = "statements_per_s" // statements per second of an idle worker
-	PgCPUS      = "pg_ms_per_s"      // CPU of the server in ms per second, with an idle worker
+	ServerCPUS  = "server_ms_per_s"  // CPU of the server in ms per second, with an idle worker
 	ClientCPUS  = "client_ms_per_s"  // CPU of an idle worker in ms per second
 )
 
 // Compared are the keys by which a contender is compared with its earlier build.
-var Compared = []string{Rate, First, Second, P50, P99, PgCPU, ClientCPU, WAL, StatementsS}
+var Compared = []string{Rate, First, Second, P50, P99, ServerCPU, ClientCPU, WAL, StatementsS}
 
 // costColumns are the columns that most tables share.
 var costColumns = []report.Column{
-	{Title: "PG µs", Key: PgCPU}, {Title: "client µs", Key: ClientCPU},
+	{Title: "server µs", Key: ServerCPU}, {Title: "client µs", Key: ClientCPU},
 	{Title: "allocs", Key: Allocs},
 	{Title: "WAL B", Key: WAL}, {Title: "stmts", Key: Statements},
 }
 
 // All returns the cases in the order in which they are measured.
 func All() []Case {
-	return slices.Concat(enqueues, bulks, drains, handlers, latencies, backlogs, snapshots, idles)
+	local := slices.Concat(
+		enqueues, bulks, drains, handlers, latencies, backlogs, snapshots, idles, lives,
+	)
+	moved := append([]Case{drains[0]}, lives...)
+	return slices.Concat(
+		on(server.PostgreSQL, 0, local), on(server.PostgreSQL, roundTrip, moved),
+		on(server.MySQL, 0, moved), on(server.MySQL, roundTrip, moved), on(server.MariaDB, 0, moved),
+	)
+}
+
+// roundTrip is what the proxy adds to each round trip, as a network between zones does.
+const roundTrip = time.Millisecond
+
+// on returns cases for an engine and a delay. Their names say both, such as mysql-net-C1.
+func on(engine server.Engine, delay time.Duration, cases []Case) []Case {
+	cases = slices.Clone(cases)
+	for i := range cases {
+		c := &cases[i]
+		c.Engine, c.delay = engine, delay
+		if delay > 0 {
+			c.Case = "net-" + c.Case
+			c.About += fmt.Sprintf("; %v more for each round trip", delay)
+		}
+		if engine != server.PostgreSQL {
+			c.Case = string(engine) + "-" + c.Case
+			c.Against = slices.DeleteFunc(slices.Clone(c.Against), func(name string) bool {
+				return name != plainGORM
+			})
+			c.Against = append(c.Against, rawMySQL)
+		}
+	}
+	return cases
 }
 
 // Measure takes one measurement. It stores an error in the Problem of the sample.
 func (c Case) Measure(
-	ctx context.Context, srv *server.Server, d contender.Definition, z Sizes, run int,
+	ctx context.Context, srv server.Server, d contender.Definition, z Sizes, run int,
 ) report.Sample {
 	sample := report.Sample{Case: c.Case, Contender: d.Name, Run: run}
 	if d.Before != "" {
 		sample.Contender = report.Before(d.Name)
 	}
 	err := func() (err error) {
-		session, err := trial.Start(ctx, srv, d)
+		session, err := trial.Start(ctx, srv, d, c.delay)
 		if err != nil {
 			return err
 		}
@@ -106,7 +139,7 @@ func costs(m trial.Measured, count int) values {
 		Statements: each(float64(m.Server.Calls())),
 	}
 	if m.Server.KnowsCPU {
-		v[PgCPU] = each(micros(m.Server.CPU))
+		v[ServerCPU] = each(micros(m.Server.CPU))
 	}
 	return v
 }
@@ -125,7 +158,7 @@ func fill(ctx context.Context, s *trial.Session, task trial.Task) error {
 	if _, err := s.Run(ctx, task); err != nil {
 		return err
 	}
-	return s.Exec(ctx, "ANALYZE")
+	return s.Analyze(ctx)
 }
 
 // violation marks an error as incorrect behaviour of the contender.

@@ -1,0 +1,76 @@
+package report
+
+import (
+	"slices"
+	"strings"
+)
+
+// Overview is one table with the main results of several cases.
+type Overview struct {
+	Head []string // titles of the columns, the first of which has those of the rows
+	Rows []Row
+}
+
+// Row is a row of an [Overview]. Without cells, it is a heading.
+type Row struct {
+	Title string
+	Cells []Cell // those that are zero or missing are shown as a dash
+}
+
+// Cell shows the median of Value, or of Value less Minus.
+type Cell struct {
+	Value  Ref
+	Minus  Ref // zero: do not subtract
+	Second Ref // shown after a slash; zero: none
+	Base   Ref // Value divided by it is shown in brackets; zero: none
+}
+
+// Refs returns all numbers that the table shows or is computed from.
+func (o Overview) Refs() (refs []Ref) {
+	for _, row := range o.Rows {
+		for _, c := range row.Cells {
+			refs = append(refs, c.Value, c.Minus, c.Second, c.Base)
+		}
+	}
+	return slices.DeleteFunc(refs, func(r Ref) bool { return r == Ref{} })
+}
+
+// Needs reports whether the table needs measurements of a contender in a case.
+func (o Overview) Needs(name, contender string) bool {
+	return slices.ContainsFunc(o.Refs(), func(r Ref) bool {
+		return r.Case == name && r.Contender == contender
+	})
+}
+
+// Render returns the table in Markdown.
+func (o Overview) Render(s Samples) string {
+	rows := [][]string{o.Head}
+	for _, row := range o.Rows {
+		texts := make([]string, len(o.Head))
+		texts[0] = "**" + row.Title + "**"
+		if len(row.Cells) > 0 {
+			texts = slices.Repeat([]string{"–"}, len(o.Head))
+			texts[0] = row.Title
+		}
+		for i, c := range row.Cells {
+			texts[1+i] = c.render(s)
+		}
+		rows = append(rows, texts)
+	}
+	return "### Summary\n\n" + markdown(rows)
+}
+
+func (c Cell) render(s Samples) string {
+	value, ok := s.Spread(c.Value)
+	if c.Minus != (Ref{}) {
+		value, ok = s.Difference(c.Value, c.Minus)
+	}
+	parts := []string{cell(value.Median, ok)}
+	if second, ok := s.Spread(c.Second); ok {
+		parts = append(parts, "/", number(second.Median))
+	}
+	if ratio, ok := s.Ratio(c.Value, c.Base); ok {
+		parts = append(parts, "("+number(ratio.Median)+")")
+	}
+	return strings.Join(parts, " ")
+}

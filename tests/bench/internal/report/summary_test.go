@@ -1,0 +1,28 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestOverview(t *testing.T) {
+	var samples Samples
+	for run, rates := range [][2]float64{{100, 200}, {300, 400}, {150, 600}} {
+		samples = append(samples,
+			Sample{Case: "L", Contender: "a", Run: run, Values: map[string]float64{"rate": rates[0], "p99": 7}},
+			Sample{Case: "L", Contender: "b", Run: run, Values: map[string]float64{"rate": rates[1]}},
+		)
+	}
+	a, b := Ref{"L", "a", "rate"}, Ref{"L", "b", "rate"}
+	o := Overview{Head: []string{"what", "one", "two"}, Rows: []Row{
+		{Title: "heading"},
+		{"ratio", []Cell{{Value: a, Base: b}}},
+		{"others", []Cell{{Value: b, Minus: a}, {Value: a, Second: Ref{"L", "a", "p99"}}}},
+	}}
+	require.Contains(t, strings.Join(strings.Fields(o.Render(samples)), " "),
+		"| **heading** | | | | ratio | 150 (0.50) | – | | others | 100 | 150 / 7.00 |")
+	require.True(t, o.Needs("L", "b"))
+	require.False(t, o.Needs("C", "b"))
+}
