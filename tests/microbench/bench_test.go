@@ -1,10 +1,11 @@
-package outbox
+package microbench
 
 import (
 	"context"
 	"testing"
 
 	driver "github.com/glebarez/sqlite"
+	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
@@ -24,16 +25,19 @@ func benchStore(b *testing.B) (*gorm.DB, *store.Queue) {
 	require.NoError(b, err)
 	pool.SetMaxOpenConns(1) // each connection would be a database of its own
 	b.Cleanup(func() { pool.Close() })
-	require.NoError(b, db.Use(Plugin{}))
-	in, err := Plugin{}.find(db)
+	require.NoError(b, db.Use(outbox.Plugin{}))
+	s, err := store.New(db.Name(), store.Options{
+		Table: outbox.DefaultTable, TenantName: "tenant_id", TenantType: "text", Record: outbox.Record{},
+	})
 	require.NoError(b, err)
-	return db, in.store.On(db)
+	require.NoError(b, s.Prepare(context.Background(), db))
+	return db, s.On(db)
 }
 
-func benchMessages(n int) []Message {
-	messages := make([]Message, n)
+func benchMessages(n int) []outbox.Message {
+	messages := make([]outbox.Message, n)
 	for i := range messages {
-		messages[i] = Message{
+		messages[i] = outbox.Message{
 			Topic: "email", Type: "order_confirmation", Recipient: "ana@example.test",
 			Payload: map[string]any{
 				"order": i, "total": "12.50", "note": "about two hundred bytes of JSON are a usual size",
@@ -43,10 +47,10 @@ func benchMessages(n int) []Message {
 	return messages
 }
 
-func benchEnqueue(b *testing.B, db *gorm.DB, messages []Message) {
+func benchEnqueue(b *testing.B, db *gorm.DB, messages []outbox.Message) {
 	b.Helper()
 	err := db.Transaction(func(tx *gorm.DB) error {
-		_, err := EnqueueAll(tx, messages)
+		_, err := outbox.EnqueueAll(tx, messages)
 		return err
 	})
 	if err != nil {
@@ -74,7 +78,7 @@ func benchTransactions(b *testing.B, size int) {
 // benchClaim claims a batch that has just been enqueued.
 func benchClaim(b *testing.B, s *store.Queue) []*store.Claim {
 	claims, err := s.Claim(context.Background(), store.ClaimRequest{
-		Topic: "email", Limit: benchBatch, Owner: "bench", Lease: DefaultLease,
+		Topic: "email", Limit: benchBatch, Owner: "bench", Lease: outbox.DefaultLease,
 	})
 	if err != nil || len(claims) != benchBatch {
 		b.Fatal(len(claims), err)
@@ -85,7 +89,7 @@ func benchClaim(b *testing.B, s *store.Queue) []*store.Claim {
 func benchRecord(b *testing.B, s *store.Queue, claims []*store.Claim) {
 	outcomes := make([]store.Outcome, len(claims))
 	for i, c := range claims {
-		outcomes[i] = store.Outcome{ID: c.ID, Token: c.Token, Status: StatusSent, Attempt: c.Attempt}
+		outcomes[i] = store.Outcome{ID: c.ID, Token: c.Token, Status: outbox.StatusSent, Attempt: c.Attempt}
 	}
 	written, err := s.Record(context.Background(), outcomes, false)
 	if err != nil || len(written) != benchBatch {
