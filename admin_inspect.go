@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -33,8 +34,9 @@ type ListOptions struct {
 // cause other records to be skipped or repeated, even if that last record is changed or deleted.
 //
 // List is fast on a table of any size if the filter uses one of the first two groups of Statuses,
-// sets IDs, IdempotencyKey or MessageID, or selects sent records by time. Otherwise it scans
-// backward from the newest record, which is slow when few records match. IDFrom bounds the scan.
+// sets IDs or IdempotencyKey, or selects sent records by time. Otherwise it scans backward from the
+// newest record, which is slow when few records match. IDFrom bounds the scan. To find a MessageID
+// in a large table, use [Search].
 func List(db *gorm.DB, o ListOptions) ([]Record, error) {
 	return Plugin{}.List(db, o)
 }
@@ -90,9 +92,6 @@ const (
 
 func (in *installation) list(db *gorm.DB, o ListOptions) ([]Record, error) {
 	setDefault(&o.Filter.Limit, defaultPage)
-	if o.Filter.MessageID != "" {
-		o.Filter.Limit = 1 // the scan ends at the message
-	}
 	selection, err := in.selection(o.Filter)
 	switch {
 	case err != nil:
@@ -171,7 +170,8 @@ const searchFor = 500 * time.Millisecond
 
 // Search is like [List] but returns within about a second on a table of any size. If no index
 // applies, it scans backward from the newest record and stops after half a second with whatever it
-// has found. The result says how far it got and how to continue.
+// has found. The result says how far it got and how to continue. A search for a message ID also
+// uses the time in the ID, so it can return an old record that a later page has again.
 //
 // With an index on (recipient, id) or (ordering_key, id), it finds all matches in one call. The
 // outbox creates neither, because every index slows down every message. The first does not help if
@@ -213,20 +213,23 @@ func (in *installation) search(
 	if selection.Indexed() {
 		return in.searchIndex(db, o, selection)
 	}
-	if o.Filter.MessageID != "" {
-		o.Filter.Limit = 1
-	}
 	records, to, err := store.Search[Record](
 		in.store, db, selection, o.After.ID, o.Filter.Limit, o.Reveal, searchFor,
 	)
 	found.Records = records
-	switch n := len(found.Records); {
-	case n > 0 && o.Filter.MessageID != "": // no other record has it
-	case n == o.Filter.Limit:
-		found.Next = found.Records[n-1]
-	default:
-		found.Next.ID = to.Next
-		found.Since = to.Since
+	if n := len(records); n == o.Filter.Limit {
+		found.Next = records[n-1]
+		return found, wrap("search", err)
+	}
+	found.Next.ID, found.Since = to.Next, to.Since
+	// A UUIDv7 usually has the time of the enqueue, which finds an old message at once. That is
+	// only a guess if the application chose the ID, so the search still continues where it stopped.
+	id, _ := uuid.Parse(cmp.Or(selection.MessageID, selection.NamedMessage))
+	if err == nil && len(records) == 0 && to.Next != 0 && o.After.ID == 0 && id.Version() == 7 {
+		selection.EnqueuedBy = time.Unix(id.Time().UnixTime())
+		found.Records, _, err = store.Search[Record](
+			in.store, db, selection, to.Next, 1, o.Reveal, searchFor,
+		)
 	}
 	return found, wrap("search", err)
 }
@@ -249,8 +252,7 @@ func (in *installation) searchIndex(
 }
 
 // searchText searches by a text of which it is not known what it is. The first result begins with
-// the records that have it as their id or as their idempotency key. If it is a message id, there is
-// no other record.
+// the records that have it as their id or as their idempotency key.
 func (in *installation) searchText(db *gorm.DB, o SearchOptions) (SearchResult, error) {
 	if err := check.Text("Text", o.Text, maxRecipient); err != nil {
 		return SearchResult{}, err
@@ -263,7 +265,7 @@ func (in *installation) searchText(db *gorm.DB, o SearchOptions) (SearchResult, 
 		exact := o
 		exact.Filter = f
 		found, err := in.search(db, exact, "")
-		if err != nil || f.MessageID != o.Filter.MessageID && len(found.Records) > 0 {
+		if err != nil {
 			return found, err
 		}
 		first = append(first, found.Records...)
@@ -285,8 +287,7 @@ func messageID(text string) string {
 	return id.String()
 }
 
-// exact returns the filters that find the text by an index, or by the time in a message id. A
-// continued search has used them.
+// exact returns the filters that find the text by an index. A continued search has used them.
 func (o SearchOptions) exact() (filters []Filter) {
 	if o.After.ID != 0 {
 		return nil
@@ -297,11 +298,6 @@ func (o SearchOptions) exact() (filters []Filter) {
 		f.IDs = []int64{id}
 		filters = append(filters, f)
 		f.IDs = nil
-	}
-	if id := messageID(o.Text); id != "" && f.MessageID == "" {
-		f.MessageID = id
-		filters = append(filters, f)
-		f.MessageID = ""
 	}
 	if len([]rune(o.Text)) <= maxName && f.IdempotencyKey == "" {
 		f.IdempotencyKey = o.Text

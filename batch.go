@@ -163,7 +163,7 @@ func (t TopicConfig) batch(fair bool) worker.Batch {
 		calls.Group = func(c *store.Claim) (group string) {
 			defer func() {
 				if recover() != nil {
-					group = c.MessageID // alone: its credentials are not known
+					group = deliveryOf(c).ProviderKey // alone: its credentials are not known
 				}
 			}()
 			return b.cfg.Group(deliveryOf(c))

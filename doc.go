@@ -91,6 +91,13 @@
 // [Mux] routes each message to the handler for its type. A model that implements [Declarer]
 // enqueues its messages whenever GORM writes it.
 //
+// # Fan-out, replacing and dead letters
+//
+// A [Route] turns one message into independent copies for several topics or recipients.
+// [Message].Replace cancels the pending messages that a new one makes obsolete.
+// [TopicConfig].DeadLetter reacts, in a transaction, to a message that could not be sent. [Join]
+// lets you enqueue in a transaction of database/sql.
+//
 // # Suppression and quiet hours
 //
 // [TopicConfig].Before runs before each attempt. It can defer a message (see [QuietHours]) or drop

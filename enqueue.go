@@ -1,10 +1,10 @@
 package outbox
 
 import (
+	"crypto/rand"
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/jsoncheck"
+	"github.com/gorm-outbox/outbox/internal/keys"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
@@ -47,8 +48,8 @@ func Enqueue(tx *gorm.DB, m Message) (Receipt, error) {
 // Delay. Messages that take over the key of a cancelled or expired message come last.
 //
 // Keys are locked in a fixed order: by tenant, length and key. On PostgreSQL, if ms is in a
-// different order, IDs are drawn from the table's sequence before the insert, which requires the
-// USAGE privilege on the sequence.
+// different order or sets a MessageID, IDs are drawn from the table's sequence before the insert,
+// which requires the USAGE privilege on the sequence.
 func EnqueueAll(tx *gorm.DB, ms []Message) ([]Receipt, error) {
 	return Plugin{}.EnqueueAll(tx, ms)
 }
@@ -64,6 +65,14 @@ func (p Plugin) EnqueueAll(tx *gorm.DB, ms []Message) ([]Receipt, error) {
 	if err != nil {
 		return nil, err
 	}
+	if in.plugin.Route != nil {
+		return in.enqueueRouted(tx, ms)
+	}
+	return in.enqueueObserved(tx, ms)
+}
+
+// enqueueObserved is like enqueue but reports to the plugin's Instrument.
+func (in *installation) enqueueObserved(tx *gorm.DB, ms []Message) ([]Receipt, error) {
 	if in.plugin.Instrument == nil || len(ms) == 0 {
 		return in.enqueue(tx, ms, nil)
 	}
@@ -71,6 +80,21 @@ func (p Plugin) EnqueueAll(tx *gorm.DB, ms []Message) ([]Receipt, error) {
 	receipts, err := in.enqueue(tx, ms, added)
 	done(receipts, err)
 	return receipts, err
+}
+
+// Join returns a handle that runs its statements in tx, for applications that begin their
+// transactions with database/sql, sqlx or sqlc. Pass it to [Enqueue] or any other function that
+// needs a transaction. It has the plugins, options and context of db, which must be a handle on the
+// same database. The caller still commits or rolls back tx. If tx is nil, the handle carries
+// [ErrNoTransaction].
+func Join(db *gorm.DB, tx *sql.Tx) *gorm.DB {
+	joined := db.Session(&gorm.Session{NewDB: true, Context: contextOf(db)})
+	if tx == nil {
+		_ = joined.AddError(check.Because(ErrNoTransaction, "the *sql.Tx is nil"))
+	} else {
+		joined.Statement.ConnPool = tx
+	}
+	return joined
 }
 
 func first(rs []Receipt, err error) (Receipt, error) {
@@ -130,12 +154,8 @@ func (in *installation) enqueue(
 // insert writes the rows and wakes workers for them. calls is the number of messages in the call.
 func (in *installation) insert(tx *gorm.DB, rows []store.Row, calls int) ([]Receipt, error) {
 	inserted, err := in.store.Insert(tx, rows, calls)
-	switch {
-	case errors.Is(err, sql.ErrTxDone):
-		return nil, check.Because(ErrNoTransaction,
-			"the transaction was already committed or rolled back: %w", err)
-	case err != nil:
-		return nil, fmt.Errorf("outbox: enqueue in %s: %w", in.plugin.Table, err)
+	if err != nil {
+		return nil, wrapInTransaction("enqueue in "+in.plugin.Table, err)
 	}
 	receipts := make([]Receipt, calls)
 	wake := false
@@ -162,8 +182,11 @@ func (in *installation) check(
 ) (store.Row, error) {
 	r := store.Row{
 		Topic: m.Topic, Type: m.Type, Recipient: m.Recipient, Key: m.IdempotencyKey,
-		OrderingKey: m.OrderingKey,
+		OrderingKey: m.OrderingKey, Replace: m.Replace,
 		MaxAttempts: m.MaxAttempts, Delay: m.Delay.Microseconds(),
+	}
+	if err := checkTopicName(m.Topic); err != nil {
+		return r, err
 	}
 	if err := checkTexts(m); err != nil {
 		return r, err
@@ -192,35 +215,58 @@ func (in *installation) check(
 	if r.Payload, err = in.payload(m.Payload); err != nil {
 		return r, check.Invalid("Payload: %w", err)
 	}
+	if r.MessageID, err = chosenID(m); err != nil {
+		return r, err
+	}
 	if r.Headers, err = marshalHeaders(in.headers(tx, m), added); err != nil {
 		return r, check.Invalid("Headers: %w", err)
+	}
+	if r.MessageID != "" {
+		r.SharedID = true
+		setDefault(&r.Key, r.MessageID)
+		return r, nil
 	}
 	id, err := uuid.NewV7()
 	r.MessageID = id.String()
 	return r, err
 }
 
+// chosenID returns the MessageID of m in the form in which it is stored, or "" if m has none. The
+// nil UUID is refused because it is what an unset uuid.UUID prints, and all such messages would be
+// duplicates of the first.
+func chosenID(m Message) (string, error) {
+	if m.MessageID == "" {
+		return "", nil
+	}
+	id, err := uuid.Parse(m.MessageID)
+	if err != nil || id == uuid.Nil {
+		return "", check.Invalid("MessageID must be a UUID other than the nil UUID, or empty")
+	}
+	return id.String(), nil
+}
+
 // headers merges the headers of the plugin and of the message. The message's headers take
 // precedence.
 func (in *installation) headers(tx *gorm.DB, m Message) map[string]string {
-	if in.plugin.Headers == nil {
+	if in.plugin.Headers == nil && m.MessageID == "" {
 		return m.Headers
 	}
 	merged := map[string]string{}
-	for name, value := range in.plugin.Headers(tx.Statement.Context) {
-		merged[name] = value
+	if in.plugin.Headers != nil {
+		maps.Copy(merged, in.plugin.Headers(tx.Statement.Context))
 	}
-	for name, value := range m.Headers {
-		merged[name] = value
+	maps.Copy(merged, m.Headers)
+	if m.MessageID != "" {
+		merged[keys.SeedHeader] = rand.Text()
 	}
 	return merged
 }
 
-// checkTexts validates the text fields of a message. Its errors never quote a text, because
-// recipients and keys may be private.
+// checkTexts validates the text fields of a message, except its topic and ID. Its errors never
+// quote a text, because recipients and keys may be private.
 func checkTexts(m Message) error {
-	if err := checkTopicName(m.Topic); err != nil {
-		return err
+	if m.Replace && m.OrderingKey == "" {
+		return check.Invalid("Replace is set without an OrderingKey, which says what to replace")
 	}
 	for _, t := range []struct {
 		name, text string

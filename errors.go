@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"database/sql"
 	"errors"
 	"fmt"
 
@@ -29,6 +30,15 @@ func wrap(what string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("outbox: %s: %w", what, err)
+}
+
+// wrapInTransaction is like wrap, but returns an [ErrNoTransaction] if the transaction has ended.
+func wrapInTransaction(what string, err error) error {
+	if errors.Is(err, sql.ErrTxDone) {
+		return check.Because(ErrNoTransaction,
+			"the transaction was already committed or rolled back: %w", err)
+	}
+	return wrap(what, err)
 }
 
 // loggable returns what may be logged of an error: a code, because its text may quote anything, or

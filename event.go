@@ -146,7 +146,8 @@ type Summary struct {
 	// the claim or had reached its rate limit or [TopicConfig].PerTenant, or because
 	// [TopicConfig].Before deferred them.
 	Held int `json:"held"`
-	// Errors counts failed claims and outcomes that could not be written in time.
+	// Errors counts failed claims, outcomes that could not be written in time, and database errors
+	// while looking for dead letters.
 	Errors int `json:"errors"`
 
 	// Stopped says why [Processor.ProcessAll] returned while messages may still be due. It is empty

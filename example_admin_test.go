@@ -1,9 +1,13 @@
 package outbox_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -181,4 +185,103 @@ func ExampleCancelAll() {
 	// Output:
 	// so far 2
 	// withdrawn 2
+}
+
+func ExampleRevise() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+
+	var receipt outbox.Receipt
+	_ = db.Transaction(func(tx *gorm.DB) (err error) {
+		receipt, err = outbox.Enqueue(tx, outbox.Message{Topic: "email", Recipient: "ana@exmaple.test"})
+		return err
+	})
+	email := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
+		if d.Recipient != "ana@example.test" {
+			return "", policy.Failure{Category: policy.CategoryNumber, Code: "550"}
+		}
+		return "", nil
+	})
+	processor, _ := outbox.NewProcessor(
+		db, outbox.ProcessorConfig{Transports: map[string]outbox.Transport{"email": email}},
+	)
+	fmt.Println(processor.ProcessOnce(context.Background()))
+
+	// The address was mistyped. Correct it, then send the message again.
+	address := "ana@example.test"
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		revised, err := outbox.Revise(tx, receipt.ID, outbox.Revision{Recipient: &address})
+		fmt.Println("revised", revised)
+		return err
+	})
+	_, _ = outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{receipt.ID}}})
+	fmt.Println(processor.ProcessOnce(context.Background()))
+	// Output:
+	// claimed 1, rejected 1
+	// revised true
+	// claimed 1, sent 1
+}
+
+// Parcel is a business object whose events must arrive in order.
+type Parcel struct {
+	ID     int64
+	Status string
+}
+
+// appendTo returns a Sink that appends records to a file as JSON lines. It returns once they are on
+// disk. If the process crashes before the commit, the records are appended again, so readers should
+// deduplicate by ID, and skip blank lines and lines truncated by a crash.
+func appendTo(name string) func(*gorm.DB, []outbox.Record) error {
+	return func(_ *gorm.DB, records []outbox.Record) error {
+		lines := bytes.NewBufferString("\n") // terminates a truncated line
+		encoder := json.NewEncoder(lines)
+		for _, r := range records {
+			if err := encoder.Encode(r); err != nil {
+				return err
+			}
+		}
+		file, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+		if err != nil {
+			return err
+		}
+		_, err = file.Write(lines.Bytes())
+		return errors.Join(err, file.Sync(), file.Close())
+	}
+}
+
+func ExampleRetention() {
+	db, closeShop := openShop()
+	defer closeShop()
+	_ = db.Use(outbox.Plugin{})
+	_ = db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "email", Payload: "Hello"})
+		return err
+	})
+	dir, _ := os.MkdirTemp("", "archive")
+	defer func() { _ = os.RemoveAll(dir) }()
+	archive := filepath.Join(dir, "2026.jsonl")
+
+	processor, _ := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"email": outbox.TransportFunc(
+			func(context.Context, outbox.Delivery) (string, error) { return "", nil },
+		)},
+		Retention: outbox.Retention{Sent: time.Millisecond, Sink: appendTo(archive)},
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer cancel()
+		for range time.Tick(10 * time.Millisecond) {
+			if n, err := outbox.Count(db, outbox.Filter{All: true}); n == 0 && err == nil {
+				return
+			}
+		}
+	}()
+	_ = processor.Run(ctx)
+
+	text, _ := os.ReadFile(archive)
+	var r outbox.Record
+	_ = json.NewDecoder(bytes.NewReader(text)).Decode(&r)
+	fmt.Println(r.Status, r.Topic, r.Payload)
+	// Output: sent email "Hello"
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
-	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
 
@@ -156,48 +155,6 @@ func ExampleEnqueue_repeatedRequest() {
 	// 8f0c 12 <nil>
 }
 
-func ExampleRevise() {
-	db, closeShop := openShop()
-	defer closeShop()
-	_ = db.Use(outbox.Plugin{})
-
-	var receipt outbox.Receipt
-	_ = db.Transaction(func(tx *gorm.DB) (err error) {
-		receipt, err = outbox.Enqueue(tx, outbox.Message{Topic: "email", Recipient: "ana@exmaple.test"})
-		return err
-	})
-	email := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
-		if d.Recipient != "ana@example.test" {
-			return "", policy.Failure{Category: policy.CategoryNumber, Code: "550"}
-		}
-		return "", nil
-	})
-	processor, _ := outbox.NewProcessor(
-		db, outbox.ProcessorConfig{Transports: map[string]outbox.Transport{"email": email}},
-	)
-	fmt.Println(processor.ProcessOnce(context.Background()))
-
-	// The address was mistyped. Correct it, then send the message again.
-	address := "ana@example.test"
-	_ = db.Transaction(func(tx *gorm.DB) error {
-		revised, err := outbox.Revise(tx, receipt.ID, outbox.Revision{Recipient: &address})
-		fmt.Println("revised", revised)
-		return err
-	})
-	_, _ = outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{receipt.ID}}})
-	fmt.Println(processor.ProcessOnce(context.Background()))
-	// Output:
-	// claimed 1, rejected 1
-	// revised true
-	// claimed 1, sent 1
-}
-
-// Parcel is a business object whose events must arrive in order.
-type Parcel struct {
-	ID     int64
-	Status string
-}
-
 // An object's messages arrive in order if you write its row before enqueueing them: the row lock
 // makes the next transaction on that object wait.
 func ExampleMessage_orderingKey() {
@@ -310,4 +267,77 @@ func ExampleDeclarer() {
 	// Unordered output:
 	// events invoice.created
 	// email receipt ana@example.com
+}
+
+func ExampleMessage_messageID() {
+	db, closeShop := openShop()
+	defer closeShop()
+	check(db.Use(outbox.Plugin{}))
+
+	const eventID = "8a59f4f5-d4a5-4f9f-835f-a0a58f99e2f2"
+	for range 2 {
+		check(db.Transaction(func(tx *gorm.DB) error {
+			receipt, err := outbox.Enqueue(tx, outbox.Message{
+				Topic: "credits", Type: "coupon.redeemed", MessageID: eventID,
+			})
+			fmt.Println(receipt.MessageID, "new", receipt.New)
+			return err
+		}))
+	}
+	// Output:
+	// 8a59f4f5-d4a5-4f9f-835f-a0a58f99e2f2 new true
+	// 8a59f4f5-d4a5-4f9f-835f-a0a58f99e2f2 new false
+}
+
+// Comment is a comment that its reader is told about.
+type Comment struct {
+	ID           int64
+	Reader, Text string
+}
+
+func (c *Comment) AfterCreate(tx *gorm.DB) error {
+	_, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "email", Type: "digest", Recipient: c.Reader,
+		OrderingKey: "comments:" + c.Reader, Replace: true, Delay: 15 * time.Minute,
+	})
+	return err
+}
+
+// A digest: however many comments arrive, their reader gets one email every 15 minutes.
+func ExampleMessage_replace() {
+	db, closeShop := openShop()
+	defer closeShop()
+	check(db.Use(outbox.Plugin{}))
+	check(db.AutoMigrate(&Comment{}))
+
+	for _, text := range []string{"Nice!", "Is it green?", "I'll take two."} {
+		check(db.Create(&Comment{Reader: "ada@example.com", Text: text}).Error)
+	}
+	var records []outbox.Record
+	check(db.Order("id").Find(&records).Error)
+	for _, r := range records {
+		fmt.Println(r.Status, "- due with the first:", r.DueAt.Equal(records[0].DueAt))
+	}
+	// Output:
+	// cancelled - due with the first: true
+	// cancelled - due with the first: true
+	// pending - due with the first: true
+}
+
+func ExampleJoin() {
+	db, closeShop := openShop()
+	defer closeShop()
+	check(db.Use(outbox.Plugin{}))
+	pool, err := db.DB()
+	check(err)
+
+	tx, err := pool.Begin()
+	check(err)
+	defer tx.Rollback()
+	// Use tx with database/sql or sqlc here.
+	receipt, err := outbox.Enqueue(outbox.Join(db, tx), outbox.Message{Topic: "orders"})
+	check(err)
+	check(tx.Commit())
+	fmt.Println(receipt.Status)
+	// Output: pending
 }

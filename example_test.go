@@ -1,10 +1,7 @@
 package outbox_test
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +11,7 @@ import (
 
 	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/driver/mysql"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -25,7 +23,8 @@ func openShop() (*gorm.DB, func()) {
 	if err != nil {
 		panic(err)
 	}
-	db, err := gorm.Open(sqlite.Open(filepath.Join(dir, "shop.db")), &gorm.Config{})
+	const options = "?_txlock=immediate&_pragma=journal_mode(WAL)&_pragma=busy_timeout(30000)"
+	db, err := gorm.Open(sqlite.Open(filepath.Join(dir, "shop.db")+options), &gorm.Config{})
 	if err != nil {
 		panic(err)
 	}
@@ -241,59 +240,100 @@ func ExampleReadSettings() {
 	// outbox: invalid: settings: OUTBOX_BATCH_SIZE must be a whole number from 1 to 500; OUTBOX_LEASE_SECONDS must be a whole number from 10 to 3600
 }
 
-// appendTo returns a Sink that appends records to a file as JSON lines. It returns once they are on
-// disk. If the process crashes before the commit, the records are appended again, so readers should
-// deduplicate by ID, and skip blank lines and lines truncated by a crash.
-func appendTo(name string) func(*gorm.DB, []outbox.Record) error {
-	return func(_ *gorm.DB, records []outbox.Record) error {
-		lines := bytes.NewBufferString("\n") // terminates a truncated line
-		encoder := json.NewEncoder(lines)
-		for _, r := range records {
-			if err := encoder.Encode(r); err != nil {
-				return err
-			}
-		}
-		file, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-		if err != nil {
-			return err
-		}
-		_, err = file.Write(lines.Bytes())
-		return errors.Join(err, file.Sync(), file.Close())
-	}
-}
-
-func ExampleRetention() {
+func ExampleRouteByType() {
 	db, closeShop := openShop()
 	defer closeShop()
-	_ = db.Use(outbox.Plugin{})
-	_ = db.Transaction(func(tx *gorm.DB) error {
-		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "email", Payload: "Hello"})
+	check(db.Use(outbox.Plugin{
+		Route: outbox.RouteByType(map[string][]string{"order.paid": {"accounting", "warehouse"}}),
+	}))
+
+	for range 2 { // the second call is a duplicate for both topics
+		check(db.Transaction(func(tx *gorm.DB) error {
+			_, err := outbox.Enqueue(tx, outbox.Message{Type: "order.paid", IdempotencyKey: "order:42:paid"})
+			return err
+		}))
+	}
+	var topics []string
+	check(db.Table("outbox").Order("id").Pluck("topic", &topics).Error)
+	fmt.Println(topics)
+	// Output: [accounting warehouse]
+}
+
+// Endpoint is a URL at which a tenant receives webhooks.
+type Endpoint struct {
+	ID            int64
+	TenantID, URL string
+}
+
+func toEndpoints(tx *gorm.DB, m outbox.Message) ([]outbox.Message, error) {
+	if m.Topic != "webhook" {
+		return []outbox.Message{m}, nil
+	}
+	var endpoints []Endpoint
+	err := tx.Where("tenant_id = ?", m.TenantID).Order("id").Find(&endpoints).Error
+	var copies []outbox.Message
+	for _, endpoint := range endpoints {
+		m.Recipient = endpoint.URL
+		copies = append(copies, m)
+	}
+	return copies, err
+}
+
+func ExampleRoute() {
+	db, closeShop := openShop()
+	defer closeShop()
+	check(db.Use(outbox.Plugin{Route: toEndpoints}))
+	check(db.AutoMigrate(&Endpoint{}))
+	check(db.Create([]Endpoint{
+		{TenantID: "acme", URL: "https://crm.acme.invalid"}, {TenantID: "acme", URL: "https://erp.acme.invalid"},
+	}).Error)
+
+	check(db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "webhook", Type: "order.paid", TenantID: "acme"})
 		return err
-	})
-	dir, _ := os.MkdirTemp("", "archive")
-	defer func() { _ = os.RemoveAll(dir) }()
-	archive := filepath.Join(dir, "2026.jsonl")
+	}))
+	var urls []string
+	check(db.Table("outbox").Order("id").Pluck("recipient", &urls).Error)
+	fmt.Println(urls)
+	// Output: [https://crm.acme.invalid https://erp.acme.invalid]
+}
 
-	processor, _ := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		Transports: map[string]outbox.Transport{"email": outbox.TransportFunc(
-			func(context.Context, outbox.Delivery) (string, error) { return "", nil },
-		)},
-		Retention: outbox.Retention{Sent: time.Millisecond, Sink: appendTo(archive)},
+func sendSMSInstead(tx *gorm.DB, r outbox.Record) error {
+	if r.Status == outbox.StatusExpired {
+		return nil // too late on any channel
+	}
+	_, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "sms", Type: r.Type, TenantID: r.TenantID, Recipient: r.Recipient, Payload: r.Payload,
 	})
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		defer cancel()
-		for range time.Tick(10 * time.Millisecond) {
-			if n, err := outbox.Count(db, outbox.Filter{All: true}); n == 0 && err == nil {
-				return
-			}
+	return err
+}
+
+func ExampleTopicConfig_deadLetter() {
+	db, closeShop := openShop()
+	defer closeShop()
+	check(db.Use(outbox.Plugin{}))
+	send := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
+		fmt.Println(d.Topic, "to", d.Recipient)
+		if d.Topic == "whatsapp" {
+			return "", &policy.Failure{Category: policy.CategoryNumber}
 		}
-	}()
-	_ = processor.Run(ctx)
+		return "", nil
+	})
+	whatsApp, sms := send, send
+	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Topics: map[string]outbox.TopicConfig{
+			"whatsapp": {Transport: whatsApp, DeadLetter: sendSMSInstead},
+			"sms":      {Transport: sms},
+		},
+	})
+	check(err)
 
-	text, _ := os.ReadFile(archive)
-	var r outbox.Record
-	_ = json.Unmarshal(bytes.TrimSpace(text), &r)
-	fmt.Println(r.Status, r.Topic, r.Payload)
-	// Output: sent email "Hello"
+	check(db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "whatsapp", Recipient: "+12025550101"})
+		return err
+	}))
+	processor.ProcessAll(context.Background())
+	// Output:
+	// whatsapp to +12025550101
+	// sms to +12025550101
 }

@@ -20,7 +20,7 @@ type Filter struct {
 	Topic          string    // exact topic
 	Type           string    // exact type
 	TenantID       string    // exact tenant
-	MessageID      string    // exact message ID
+	MessageID      string    // exact message ID; several records can share one
 	IdempotencyKey string    // exact key; together with TenantID it identifies one record
 	OrderingKey    string    // exact key
 	Recipient      string    // exact recipient; see Search for large tables
@@ -87,9 +87,6 @@ func (in *installation) selection(f Filter) (store.Filter, error) {
 			found.Addf("MessageID is not a UUID")
 		}
 		selection.MessageID = id.String()
-		if id.Version() == 7 { // contains the time of the enqueue, or of the last Revise
-			selection.EnqueuedBy = time.Unix(id.Time().UnixTime())
-		}
 	}
 	if f.TenantID != "" {
 		tenant, err := in.tenant(f.TenantID)

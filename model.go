@@ -44,11 +44,28 @@ type Message struct {
 	// The application chooses the key, such as "order:42:confirmation"; at most 200 characters. The
 	// key stays reserved as long as the record exists, except that a cancelled or expired message
 	// gives up its key to the next message that uses it. If empty, every call writes a message.
+	//
+	// Keys are shared between topics: if you enqueue an email and a webhook with the same key, the
+	// second is not written. Give each its own key, or let [Plugin].Route make the copies.
 	IdempotencyKey string
+	// MessageID is the ID that consumers see: a UUID of any version, which is stored in lower case
+	// with hyphens. If empty, a UUIDv7 is generated. It also serves as the IdempotencyKey if that
+	// is empty, so enqueueing it twice for a tenant writes one message.
+	MessageID string
 	// OrderingKey identifies what the message is about, such as "order:42". Messages with the same
 	// topic and key are delivered one at a time, in ID order. At most 200 characters. If empty, the
 	// message is delivered in no particular order.
 	OrderingKey string
+	// Replace cancels the earlier pending messages with the same Topic, TenantID, OrderingKey and
+	// Type, so that only the latest is sent. It requires an OrderingKey. The new message becomes
+	// due no later than the ones it replaces, so with a Delay, a stream of updates sends one
+	// message per Delay. Messages in flight are not affected, and a duplicate replaces nothing.
+	// Concurrent transactions may each leave their message; those are delivered in ID order.
+	//
+	// A replaced message that has an idempotency key keeps it, so that a repeated request cannot
+	// bring back old data. Its status is therefore rejected instead of cancelled, with the category
+	// suppressed and the code "replaced".
+	Replace bool
 	// Payload is the message data. It is marshaled to JSON; a json.RawMessage is stored as is. A
 	// nil payload becomes JSON null, which [Decode] returns as the zero value. Enqueue rejects
 	// strings that a database cannot store unchanged: NUL characters, invalid UTF-8 and lone
@@ -105,12 +122,12 @@ type Delivery struct {
 	Payload json.RawMessage
 	// Headers is nil if the message has none.
 	Headers map[string]string
-	// MessageID is a UUIDv7 assigned at enqueue. It is the same on every attempt; only [Revise]
-	// changes it.
+	// MessageID is the UUID from [Message].MessageID, which several messages may share, or else a
+	// generated UUIDv7. It is the same on every attempt; only [Revise] changes it.
 	MessageID string
 	// ProviderKey is the idempotency key to pass to the provider: 1 to 256 visible ASCII
-	// characters, the same on every attempt. It equals MessageID, except for some messages enqueued
-	// by an earlier version; see docs/upgrading.md.
+	// characters, the same on every attempt and different for every message. It equals a generated
+	// MessageID, except for some messages enqueued by an earlier version; see docs/upgrading.md.
 	ProviderKey string
 	// Attempt is the number of this attempt, starting at 1.
 	Attempt int
@@ -158,7 +175,8 @@ type Record struct {
 	Recipient string `json:"recipient,omitempty" gorm:"column:recipient;type:text;not null"`
 	// Payload is the message data.
 	Payload datatypes.JSON `json:"payload,omitempty" gorm:"column:payload;type:jsonb;not null"`
-	// Headers is null if the message has none.
+	// Headers is null if the message has none. A message with its own [Message].MessageID also has
+	// the header "outbox-key-seed", from which its provider key is derived.
 	Headers datatypes.JSONMap `json:"headers,omitempty" gorm:"column:headers;type:jsonb"`
 	// MessageID is the ID that consumers use to detect duplicates.
 	MessageID string `json:"message_id" gorm:"column:message_id;type:uuid;not null"`

@@ -56,6 +56,9 @@ type Plugin struct {
 	// Topics lists the topics that Enqueue accepts. It catches typos, which would otherwise leave a
 	// message waiting for a transport that does not exist. If empty, all topics are accepted.
 	Topics []string
+	// Route, if set, turns each enqueued message into the messages that are written, such as one
+	// per topic or per webhook endpoint; see [Route] and [RouteByType].
+	Route Route
 	// SkipMigrate disables the migration in db.Use. The application must then apply [MigrationSQL]
 	// or call [Migrate].
 	SkipMigrate bool

@@ -17,9 +17,9 @@ import (
 // database's capacity for deliveries. The cost is the same however many processes run, and any
 // process takes over when another exits.
 //
-// A record is kept if it blocks its ordering key, or if the database refuses to delete it, for
-// example because of a foreign key. Deleting a record frees its idempotency key, so keep records
-// for longer than a request might be retried.
+// A record is kept if it blocks its ordering key, if it awaits a [TopicConfig].DeadLetter function,
+// or if the database refuses to delete it, for example because of a foreign key. Deleting a record
+// frees its idempotency key, so keep records for longer than a request might be retried.
 type Retention struct {
 	// Sent is how long to keep messages that were sent, cancelled, expired or dropped by
 	// [TopicConfig].Before. Zero keeps them forever.
@@ -38,7 +38,8 @@ type Retention struct {
 	// If Sink writes somewhere else, such as a file, it must make the write durable before
 	// returning. It receives the same records again if the process or the database fails before the
 	// commit. The archive then has no gaps but may have duplicates, so readers should deduplicate
-	// by MessageID. ID is unique only within one database.
+	// by ID and MessageID: ID is unique only within one database, and applications can give several
+	// messages one MessageID.
 	Sink func(tx *gorm.DB, records []Record) error
 	// Topics restricts RunRetention and ApplyRetention to these topics; nil means all topics. It
 	// must be nil in a ProcessorConfig, because a processor cleans up the topics that it delivers.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox/internal/check"
+	"github.com/gorm-outbox/outbox/internal/keys"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -86,7 +87,7 @@ const maxContentType = 255
 func (b Bytes) Validate() error {
 	kind, _, err := mime.ParseMediaType(b.ContentType)
 	if err != nil || !strings.Contains(kind, "/") || len(b.ContentType) > maxContentType ||
-		!visibleASCII(strings.ReplaceAll(b.ContentType, " ", "")) ||
+		!keys.VisibleASCII(strings.ReplaceAll(b.ContentType, " ", "")) ||
 		strings.TrimSpace(b.ContentType) != b.ContentType {
 		return errors.New("the ContentType of Bytes must be a media type, such as " +
 			"application/x-protobuf, of at most 255 printable ASCII characters")

@@ -54,7 +54,7 @@ func add(total *outbox.Summary, s outbox.Summary) {
 
 // Elapse simulates the passage of d, so that a test does not have to wait for retries. It subtracts
 // d from the due time, lease and expiry time of every unfinished record, and from the end of every
-// pause and hold.
+// pause and hold. It does the same for the next call of a DeadLetter function that has failed.
 func Elapse(t testing.TB, db *gorm.DB, d time.Duration, plugin ...outbox.Plugin) {
 	t.Helper()
 	require.Positive(t, d, "the duration must be positive")
@@ -77,6 +77,24 @@ func Elapse(t testing.TB, db *gorm.DB, d time.Duration, plugin ...outbox.Plugin)
 		)
 	}
 	elapseLanes(t, db, d, p)
+	elapseDeadLetters(t, db, d, p)
+}
+
+func elapseDeadLetters(t testing.TB, db *gorm.DB, d time.Duration, p outbox.Plugin) {
+	t.Helper()
+	var dead []struct {
+		ID          int64
+		DeadRetryAt *time.Time // stays nil in a table that lacks the column
+	}
+	all := table.Plain(db).Table(p.Table).Select("*").Where("dead_at IS NOT NULL")
+	require.NoError(t, all.Find(&dead).Error)
+	for _, r := range dead {
+		if r.DeadRetryAt != nil {
+			record := table.Plain(db).Table(p.Table).Where("id = ?", r.ID)
+			earlier := stored(db, r.DeadRetryAt.Add(-d))
+			require.NoError(t, record.UpdateColumn("dead_retry_at", earlier).Error)
+		}
+	}
 }
 
 // elapseLanes has d pass for the lanes that are held.

@@ -91,8 +91,8 @@ func (r *Recorder) enter(d outbox.Delivery) (Result, int) {
 	if r.inside == nil {
 		r.inside = map[string]int{}
 	}
-	r.inside[d.MessageID]++
-	r.most = max(r.most, r.inside[d.MessageID])
+	r.inside[d.ProviderKey]++
+	r.most = max(r.most, r.inside[d.ProviderKey])
 	if r.arrived != nil {
 		close(r.arrived)
 		r.arrived = nil
@@ -121,8 +121,8 @@ func shift(results *[]Result) Result {
 func (r *Recorder) leave(d outbox.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.inside[d.MessageID]--; r.inside[d.MessageID] == 0 {
-		delete(r.inside, d.MessageID)
+	if r.inside[d.ProviderKey]--; r.inside[d.ProviderKey] == 0 {
+		delete(r.inside, d.ProviderKey)
 	}
 }
 

@@ -67,6 +67,13 @@ func RefusesValues(err error) bool {
 	return RefusesStatement(err) && !strings.Contains(misfits, classOf(err))
 }
 
+// RefusesSchema reports whether a statement names something that does not exist, or that the role
+// may not use.
+func RefusesSchema(err error) bool {
+	const sqliteError = 1 // see statesOfSQLite
+	return RefusesStatement(err) && !RefusesValues(err) || answerIn(err) == answer{"", sqliteError}
+}
+
 // refusesConnection reports whether a statement failed because of its connection. The session is
 // read-only, as after a failover that made its server the standby, or the server is going away.
 // Other connections can still work, but the pool would hand out this one again and again.

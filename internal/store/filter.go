@@ -19,7 +19,7 @@ type Filter struct {
 	Tenant         string          // as its column returns it
 	AnyTenant      bool            // ignores Tenant
 	MessageID      string          // in lower case
-	EnqueuedBy     time.Time       // not later than this, by the clock of the enqueuing process
+	EnqueuedBy     time.Time       // leaves out records that were enqueued much later
 	IdempotencyKey string          // exactly
 	OrderingKey    string          // exactly
 	Recipient      string          // exactly

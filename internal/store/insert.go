@@ -29,6 +29,9 @@ type Row struct {
 	Delay       int64           `json:"delay"`                  // microseconds, if DueAt is nil
 	ExpiresAt   any             `json:"expires_at,omitempty"`   // from Store.Time; nil: never
 
+	SharedID bool `json:"-"` // other records may have the same MessageID
+	Replace  bool `json:"-"` // ends the earlier pending records of its ordering key and type
+
 	id       int64     // zero: the database assigns one
 	now      time.Time // start of the call by the database's clock; only set with an id
 	replaces int64     // the record whose key the row takes over; zero: none
@@ -47,7 +50,13 @@ type Inserted struct {
 // result has an element for each. rows leaves out messages that repeat a key of the call.
 func (s *Store) Insert(tx *gorm.DB, rows []Row, calls int) ([]Inserted, error) {
 	inserted := make([]Inserted, calls)
-	return inserted, s.insertAll(directly(tx), rows, inserted)
+	err := s.insertAll(directly(tx), rows, inserted)
+	for i := 0; err == nil && i < len(rows); i++ {
+		if r := &rows[i]; r.Replace && inserted[r.N].New {
+			err = s.replace(tx, r, inserted[r.N].ID)
+		}
+	}
+	return inserted, err
 }
 
 // Limits of one insert statement.
@@ -56,12 +65,14 @@ const (
 	insertBytes = 4 << 20
 )
 
-// chunkLen returns the number of rows for the next statement.
+// chunkLen returns the number of rows for the next statement. Rows are recognized by their ids and
+// message ids, so a row with a shared message id needs an id, or a statement of its own.
 func chunkLen(rows []Row) int {
 	size := 0
 	for n, r := range rows {
 		size += len(r.Payload) + len(r.Headers) + len(r.Recipient)
-		if n == insertRows || n > 0 && size > insertBytes {
+		alone := r.id == 0 && (r.SharedID || rows[0].SharedID)
+		if n == insertRows || n > 0 && (size > insertBytes || alone) {
 			return n
 		}
 	}
@@ -211,16 +222,31 @@ func (s *Store) insertKeyed(
 	if err != nil {
 		return nil, err
 	}
-	ids := make(map[string]int64, len(rows))
+	return readWritten(tx, rows, inserted, statement, append(args, last...))
+}
+
+// readWritten runs a statement that returns the ids and message ids of the rows that were written,
+// and stores them in inserted. It returns the other rows.
+func readWritten(
+	tx direct, rows []Row, inserted []Inserted, statement string, args []any,
+) (missing []Row, err error) {
+	type name struct {
+		id        int64 // zero if the database assigns the ids
+		messageID string
+	}
+	ids := make(map[name]int64, len(rows))
 	err = tx.collect(func(found *sql.Rows) error {
+		var n name
 		var id int64
-		var messageID string
-		err := found.Scan(&id, &messageID)
-		ids[messageID] = id
+		err := found.Scan(&id, &n.messageID)
+		if rows[0].id != 0 {
+			n.id = id
+		}
+		ids[n] = id
 		return err
-	}, statement, append(args, last...)...)
+	}, statement, args...)
 	for _, r := range rows {
-		if id, ok := ids[r.MessageID]; ok {
+		if id, ok := ids[name{r.id, r.MessageID}]; ok {
 			inserted[r.N] = newlyInserted(id, r)
 		} else {
 			missing = append(missing, r)

@@ -11,9 +11,10 @@ import (
 //
 // Rows that have to be sorted get their ids and the time of the call first, so that ids and due
 // times still follow the order of the call. This takes one more statement. Rows that are already in
-// order do not need it.
+// order do not need it, unless their message ids may not tell them apart; see chunkLen.
 func (s *Store) inLockOrder(tx direct, rows []Row) ([]Row, error) {
-	if s.sql[allocateIDsSQL] == "" || s.inOrderOfKeys(rows) {
+	shared := len(rows) > 1 && slices.ContainsFunc(rows, func(r Row) bool { return r.SharedID })
+	if s.sql[allocateIDsSQL] == "" || !shared && s.inOrderOfKeys(rows) {
 		return rows, nil
 	}
 	if err := s.allocateIDs(tx, rows); err != nil {

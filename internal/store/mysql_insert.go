@@ -51,36 +51,13 @@ func (m mysql) insert(
 		return nil, err
 	}
 	if keyed && len(rows) > 1 {
-		return s.readBack(tx, rows, ids, inserted)
+		statement, args := s.ofTenants(s.sql[insertedSQL], rows, slices.Min(ids), slices.Max(ids))
+		return readWritten(tx, rows, inserted, statement, args)
 	}
 	for i, r := range rows {
 		inserted[r.N] = newlyInserted(ids[i], r)
 	}
 	return nil, nil
-}
-
-// readBack finds out which rows were written. It reads the records in the range of ids and compares
-// their message ids.
-func (s *Store) readBack(
-	tx direct, rows []Row, ids []int64, inserted []Inserted,
-) (missing []Row, err error) {
-	written := make(map[string]int64, len(rows))
-	statement, args := s.ofTenants(s.sql[insertedSQL], rows, slices.Min(ids), slices.Max(ids))
-	err = tx.collect(func(found *sql.Rows) error {
-		var id int64
-		var messageID string
-		err := found.Scan(&id, &messageID)
-		written[messageID] = id
-		return err
-	}, statement, args...)
-	for _, r := range rows {
-		if id, ok := written[r.MessageID]; ok {
-			inserted[r.N] = newlyInserted(id, r)
-		} else {
-			missing = append(missing, r)
-		}
-	}
-	return missing, err
 }
 
 // insertAll inserts the rows and returns the ids that they can have. The ids of one statement have

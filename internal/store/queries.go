@@ -140,6 +140,7 @@ func (s *Store) names() *strings.Replacer {
 		"{table}", d.quote(o.Table),
 		"{processed}", d.quote(o.Table+"_processed"), "{lanes}", d.quote(o.Table+"_lanes"),
 		"{minutes}", d.quote(o.Table+"_minutes"), "{workers}", d.quote(o.Table+"_workers"),
+		"{handlers}", d.quote(o.Table+"_handlers"),
 		"{tenant}", d.quote(o.TenantName),
 		"{tenant type}", d.columnType(column{typ: o.TenantType}),
 		"{now}", d.now(), "{now+?}", d.after("?"), "{clock}", d.subquery(d.now()),

@@ -19,6 +19,8 @@ type Retention struct {
 	// Sink receives the ids of records in the transaction that deletes them. Nil: they are only
 	// deleted.
 	Sink func(tx *gorm.DB, ids []int64) error
+
+	handled []condition // see notAwaitingHandlers
 }
 
 const (
@@ -116,7 +118,9 @@ func (s *Store) DeleteOld(db *gorm.DB, r Retention, w *Sweep) (more bool, err er
 		markers, markersErr = s.deleteOldMarkers(db, r.Consumed, w, now, end.Add(-turn/2))
 	}
 	if r.youngest() > 0 {
-		more, err = s.deleteOldRecords(db, r, w, now, end)
+		if r.handled, err = s.notAwaitingHandlers(db); err == nil {
+			more, err = s.deleteOldRecords(db, r, w, now, end)
+		}
 	}
 	return more || markers, errors.Join(err, markersErr)
 }
@@ -199,7 +203,7 @@ func (s *Store) oldRecords(r Retention, now time.Time) []condition {
 	if r.Topics != nil {
 		old = append(old, condition{"topic IN ?", []any{r.Topics}})
 	}
-	return old
+	return append(old, r.handled...)
 }
 
 // deletePart deletes the selected records. A sink gets a handle like db on the transaction that
@@ -252,7 +256,8 @@ func (s *Store) deleteOldMarkers(
 	return more, err
 }
 
-// Read reads records with all their columns into dest, a pointer to a slice of the GORM model.
+// Read reads records with all their columns into dest, a pointer to a slice of the GORM model or,
+// for one id, to the model.
 func (s *Store) Read(tx *gorm.DB, dest any, ids []int64) error {
 	own := Session(tx.Statement.Context, tx)
 	all := s.where(own, []condition{s.withIDs(ids)}).Select(s.visible(true))

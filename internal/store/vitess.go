@@ -73,6 +73,7 @@ Its vschema has "{base}_seq": {"type": "sequence"}.
 "{base}_minutes": {"column_vindexes": [{"column": "topic", "name": "NAME"}]},
 "{base}_operations": {"column_vindexes": [{"column": "actor", "name": "NAME"}]},
 "{base}_workers": {"column_vindexes": [{"column": "owner", "name": "NAME"}]},
+"{base}_handlers": {"column_vindexes": [{"column": "topic", "name": "NAME"}]},
 "{base}_processed": {"column_vindexes": [{"column": "tenant_id", "name": "NAME"}]}
 
 3. Run these statements in the sharded keyspace:

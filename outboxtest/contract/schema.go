@@ -142,7 +142,7 @@ func checkMigrationSQL(t *testing.T, db *gorm.DB) {
 	migrated := byHand
 	migrated.Table = "migrated"
 	require.NoError(t, migrated.Migrate(db))
-	for _, suffix := range []string{"", "_processed", "_lanes", "_minutes", "_operations", "_workers"} {
+	for _, suffix := range []string{"", "_processed", "_lanes", "_minutes", "_operations", "_workers", "_handlers"} {
 		want := columns(t, db, "migrated"+suffix)
 		require.NotEmpty(t, want)
 		require.Equal(t, want, columns(t, db, "by_hand"+suffix))

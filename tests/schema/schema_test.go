@@ -122,7 +122,7 @@ func TestSchema_MigrationSQLAndMigrateAgreeOnPostgres(t *testing.T) {
 		bySQL, byPlugin := withSchema(t, schema, gorm.Config{}), withSchema(t, schema, gorm.Config{})
 		applySQL(t, bySQL, p)
 		require.NoError(t, byPlugin.Use(p))
-		for _, table := range []string{table, table + "_processed", table + "_lanes", table + "_minutes", table + "_operations", table + "_workers"} {
+		for _, table := range []string{table, table + "_processed", table + "_lanes", table + "_minutes", table + "_operations", table + "_workers", table + "_handlers"} {
 			require.Equal(t, describePostgres(t, byPlugin, schema, table), describePostgres(t, bySQL, schema, table))
 		}
 		for _, db := range []*gorm.DB{bySQL, byPlugin} {
@@ -142,7 +142,7 @@ func TestSchema_MigrationSQLAndMigrateAgreeOnSQLite(t *testing.T) {
 			if table == "" {
 				table = "outbox"
 			}
-			for _, table := range []string{table, table + "_processed", table + "_lanes", table + "_minutes", table + "_operations", table + "_workers"} {
+			for _, table := range []string{table, table + "_processed", table + "_lanes", table + "_minutes", table + "_operations", table + "_workers", table + "_handlers"} {
 				require.Equal(t, describeSQLite(t, byPlugin, table), describeSQLite(t, bySQL, table))
 			}
 		})

@@ -8,10 +8,12 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/jackc/pgx/v5"
@@ -189,7 +191,7 @@ func TestSecurity_RolesNeedFewRights(t *testing.T) {
 	require.NoError(t, err)
 	blocks := sqlBlock.FindAllSubmatch(guide, -1)
 	require.Len(t, blocks, 1)
-	for _, role := range []string{"shop_app", "shop_worker", "shop_hooks", "shop_operator"} {
+	for _, role := range []string{"shop_app", "shop_replacer", "shop_worker", "shop_hooks", "shop_operator"} {
 		r.Exec("CREATE ROLE " + role + " LOGIN")
 		t.Cleanup(func() { r.Exec("DROP OWNED BY " + role); r.Exec("DROP ROLE " + role) })
 	}
@@ -243,6 +245,7 @@ func TestSecurity_RolesNeedFewRights(t *testing.T) {
 	require.Zero(t, mustCount(t)(outbox.ReleaseLeases(operator, "nobody")))
 
 	requireNoFurtherPrivileges(t, app, worker, hooks, operator)
+	requireReplaceAndDeadLetter(t, r, as("shop_replacer"), worker)
 
 	require.Regexp(t, `RunRetention[^;]*DELETE[^;]*outbox_processed[^;]*outbox_lanes`, string(blocks[0][1]))
 	r.Exec("GRANT DELETE ON outbox_processed TO shop_hooks; GRANT SELECT, INSERT, UPDATE ON outbox_lanes TO shop_hooks")
@@ -250,6 +253,18 @@ func TestSecurity_RolesNeedFewRights(t *testing.T) {
 	_, err = outbox.ApplyRetention(t.Context(), hooks, outbox.Retention{Consumed: time.Hour})
 	require.NoError(t, err)
 	require.Zero(t, rig.Count(t, r.DB, "outbox_processed"))
+}
+
+func requireReplaceAndDeadLetter(t *testing.T, r *rig.Rig, app, worker *gorm.DB) {
+	update := outbox.Message{Topic: "prices", OrderingKey: "product:1", Replace: true}
+	rig.Enqueue(t, app, update, update)
+	var calls atomic.Int32
+	p := r.Processor(worker, outbox.ProcessorConfig{Topics: map[string]outbox.TopicConfig{"prices": {
+		Transport:  outboxtest.NewRecorder(outboxtest.Refuse(policy.CategoryRejected, "")),
+		DeadLetter: func(*gorm.DB, outbox.Record) error { calls.Add(1); return nil },
+	}}})
+	require.Equal(t, outbox.Summary{Claimed: 1, Rejected: 1}, p.ProcessOnce(t.Context()))
+	require.EqualValues(t, 1, calls.Load())
 }
 
 // A row that somebody else has inserted cannot be told from a message. That is why the right to

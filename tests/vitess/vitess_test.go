@@ -37,7 +37,7 @@ func open(t *testing.T, database, options string) *gorm.DB {
 func newShop(t *testing.T) *gorm.DB {
 	t.Helper()
 	db := open(t, "shop", "&interpolateParams=true"+oneShard)
-	for _, table := range []string{"", "_lanes", "_minutes", "_operations", "_workers", "_processed"} {
+	for _, table := range []string{"", "_lanes", "_minutes", "_operations", "_workers", "_handlers", "_processed"} {
 		require.NoError(t, db.Exec("DROP TABLE IF EXISTS outbox"+table).Error)
 	}
 	require.NoError(t, db.Use(outbox.Plugin{}))

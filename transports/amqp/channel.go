@@ -33,7 +33,7 @@ func (ch *channel) publish(ctx context.Context, jobs []*job) (rest []*job) {
 		}
 		confirms = append(confirms, confirm)
 	}
-	returned := map[string]int{} // reply codes by message id
+	returned := map[published]int{} // reply codes
 	var closed error
 	for i, confirm := range confirms {
 		j := jobs[i]
@@ -43,7 +43,7 @@ func (ch *channel) publish(ctx context.Context, jobs []*job) (rest []*job) {
 			continue
 		}
 		ch.takeReturns(returned) // the broker returns a message before it confirms it
-		switch code, back := returned[j.msg.MessageId]; {
+		switch code, back := returned[published{j.to, j.key, j.msg.MessageId}]; {
 		case back:
 			j.result <- brokerFailure(code)
 		case confirm.Acked():
@@ -76,15 +76,18 @@ func arrives(done, limit <-chan struct{}) bool {
 	}
 }
 
+// published identifies a returned message. Copies for different routes can share a message id.
+type published struct{ exchange, key, messageID string }
+
 // takeReturns collects the messages that the broker has returned.
-func (ch *channel) takeReturns(returned map[string]int) {
+func (ch *channel) takeReturns(returned map[published]int) {
 	for {
 		select {
 		case r, ok := <-ch.returns:
 			if !ok {
 				return
 			}
-			returned[r.MessageId] = int(r.ReplyCode)
+			returned[published{r.Exchange, r.RoutingKey, r.MessageId}] = int(r.ReplyCode)
 		default:
 			return
 		}

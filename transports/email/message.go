@@ -50,7 +50,7 @@ type Email struct {
 
 	// TenantID is the tenant that owns the message. Empty if the application has no tenants.
 	TenantID string
-	// MessageID is the UUIDv7 of the message, the same on every attempt. It is not the Message-ID
+	// MessageID is the UUID of the message, the same on every attempt. It is not the Message-ID
 	// header.
 	MessageID string
 	// ProviderKey is the idempotency key for the provider: 1 to 256 bytes of visible ASCII, the

@@ -103,10 +103,11 @@ func storeFailed(f *policy.Failure, reason string) {
 	}
 }
 
-// repeated reports whether the stream may have the message from an earlier attempt. A message id
-// belongs to one message only.
+// repeated reports whether the stream may have the message from an earlier attempt. A provider
+// key that is the message id or another UUID belongs to one message only.
 func repeated(d outbox.Delivery) bool {
-	return !d.UnknownSince.IsZero() || d.ProviderKey == d.MessageID
+	isUUID := len(d.ProviderKey) == 36 && !strings.Contains(d.ProviderKey, ":") // not tenant:key
+	return !d.UnknownSince.IsZero() || d.ProviderKey == d.MessageID || isUUID
 }
 
 // taken returns the failure of a message that the server dropped because another message has its

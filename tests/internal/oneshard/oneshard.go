@@ -78,6 +78,7 @@ func Application(t *testing.T, db *gorm.DB, tenant string) {
 		require.True(t, found)
 		return err
 	})
+	do(func(tx *gorm.DB) error { return replaceCopies(t, tx, tenant, first.MessageID) })
 	for _, want := range []bool{true, false} {
 		do(func(tx *gorm.DB) error {
 			ran, err := outbox.ConsumeOnceFor(tx, tenant, "credits", first.MessageID, func(tx *gorm.DB) error {
@@ -87,4 +88,20 @@ func Application(t *testing.T, db *gorm.DB, tenant string) {
 			return err
 		})
 	}
+}
+
+// replaceCopies enqueues two versions of a message for two topics each, as a Route would.
+func replaceCopies(t *testing.T, tx *gorm.DB, tenant, messageID string) error {
+	for _, key := range []string{"v1", "v2"} {
+		m := rig.Keyed("price", tenant, key)
+		m.MessageID, m.OrderingKey, m.Replace = messageID, "product:1", true
+		other := m
+		other.Topic, other.IdempotencyKey = "search", key+" for search"
+		receipts, err := outbox.EnqueueAll(tx, []outbox.Message{m, other})
+		if err != nil {
+			return err
+		}
+		require.True(t, receipts[0].New && receipts[1].New)
+	}
+	return nil
 }

@@ -1,0 +1,131 @@
+package outbox
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/gorm-outbox/outbox/internal/check"
+	"github.com/gorm-outbox/outbox/internal/keys"
+	"gorm.io/gorm"
+)
+
+// MaxCopies is the largest number of messages that a [Route] may return for one message.
+const MaxCopies = 1000
+
+// Route returns the messages to write in place of m, usually copies of m with different topics or
+// recipients. Each has its own record, attempts and outcome. To leave m unchanged, return it alone.
+// If the result is empty, nothing is written and the Receipt is zero. Otherwise the Receipt is that
+// of the first new copy or, if all are duplicates, of the first copy.
+//
+// A Route is called for every enqueued message, including typed and declared ones, whose Topic may
+// then be empty. It may query tx, the caller's transaction, but must not enqueue. If it returns an
+// error, or more than [MaxCopies] messages, Enqueue fails and writes nothing. Copies share the
+// Payload and Headers of m, so clone those before changing them.
+//
+// The outbox keeps the copies from interfering with each other:
+//
+//   - If m has an IdempotencyKey or a MessageID, each copy with another Topic, Type or Recipient
+//     gets an idempotency key derived from these. A repeated Enqueue writes only missing copies.
+//   - A copy with another Recipient gets an OrderingKey derived from it, so that one recipient's
+//     messages neither wait for nor replace those of another.
+//
+// A [Filter] with the keys of m therefore does not match such copies. To find or cancel them all,
+// give m a MessageID, which its copies share.
+type Route func(tx *gorm.DB, m Message) ([]Message, error)
+
+// RouteByType returns a [Route] that sends the messages of each listed type to the listed topics
+// instead of their own. Messages of other types are unchanged, and those of a type with an empty
+// list are not written. Do not modify the map afterward.
+func RouteByType(topics map[string][]string) Route {
+	return func(_ *gorm.DB, m Message) ([]Message, error) {
+		listed, ok := topics[m.Type]
+		if !ok {
+			return []Message{m}, nil
+		}
+		copies := make([]Message, len(listed))
+		for i, topic := range listed {
+			copies[i] = m
+			copies[i].Topic = topic
+		}
+		return copies, nil
+	}
+}
+
+// enqueueRouted writes the copies of all messages, and returns one receipt per message.
+func (in *installation) enqueueRouted(tx *gorm.DB, ms []Message) ([]Receipt, error) {
+	var all []Message
+	counts := make([]int, len(ms))
+	for n, m := range ms {
+		copies, err := in.route(tx, m)
+		if err != nil {
+			return nil, describe(n, len(ms), err)
+		}
+		all = append(all, copies...)
+		counts[n] = len(copies)
+	}
+	written, err := in.enqueueObserved(tx, all)
+	if errors.Is(err, ErrInvalid) {
+		return nil, check.Invalid("after routing: %w", check.Reason(err))
+	} else if err != nil {
+		return nil, err
+	}
+	receipts := make([]Receipt, len(ms))
+	for n, count := range counts {
+		if count > 0 {
+			fresh := slices.IndexFunc(written[:count], func(r Receipt) bool { return r.New })
+			receipts[n] = written[max(fresh, 0)]
+		}
+		written = written[count:]
+	}
+	return receipts, nil
+}
+
+// destination is what tells the copies of a message apart.
+type destination struct{ topic, kind, recipient string }
+
+// route returns the copies of a message with their derived keys.
+func (in *installation) route(tx *gorm.DB, m Message) (copies []Message, err error) {
+	if m.MessageID, err = checkRouted(m); err != nil {
+		return nil, err
+	}
+	routed, err := in.plugin.Route(tx.Session(&gorm.Session{NewDB: true}), m)
+	if err != nil {
+		return nil, wrapInTransaction("route", err)
+	}
+	if len(routed) > MaxCopies {
+		return nil, check.Invalid("Route returned %d messages, at most %d are allowed",
+			len(routed), MaxCopies)
+	}
+	original := destination{m.Topic, m.Type, m.Recipient}
+	seen := map[destination]int{} // two endpoints can have the same URL
+	for _, c := range routed {
+		if c.MessageID, err = checkRouted(c); err != nil {
+			return nil, err
+		}
+		c.IdempotencyKey = cmp.Or(c.IdempotencyKey, m.IdempotencyKey, m.MessageID, c.MessageID)
+		setDefault(&c.MessageID, m.MessageID)
+		to := destination{c.Topic, c.Type, c.Recipient}
+		nth := strconv.Itoa(seen[to])
+		if to != original || seen[to] > 0 {
+			c.IdempotencyKey = keys.ForCopy(
+				c.IdempotencyKey, maxName, to.topic, to.kind, to.recipient, nth)
+		}
+		if c.Recipient != m.Recipient || seen[to] > 0 {
+			c.OrderingKey = keys.ForCopy(c.OrderingKey, maxName, to.recipient, nth)
+		}
+		seen[to]++
+		copies = append(copies, c)
+	}
+	return copies, nil
+}
+
+// checkRouted validates the fields from which keys are derived, because a derived key would hide
+// that they are invalid. It returns the result of chosenID.
+func checkRouted(m Message) (messageID string, err error) {
+	if err := checkTexts(m); err != nil {
+		return "", err
+	}
+	return chosenID(m)
+}
