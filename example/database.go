@@ -16,7 +16,10 @@ import (
 
 // The tour may run on any database, so its tables have distinct names. An application can use
 // outbox.Plugin{}, whose table is "outbox".
-var plugin = outbox.Plugin{Table: "outbox_example"}
+var plugin = outbox.Plugin{
+	Table: "outbox_example",
+	Route: outbox.RouteByType(map[string][]string{typeChanged: {topicEmail, topicOrders}}),
+}
 
 // shopTables is the prefix of the tables of the shop.
 const shopTables = "outbox_example_"
@@ -56,7 +59,7 @@ func wipe(db *gorm.DB) error {
 	return db.Migrator().DropTable(
 		&Order{}, &Product{}, &Pick{}, &OptOut{}, plugin.Table, plugin.Table+"_processed",
 		plugin.Table+"_lanes", plugin.Table+"_minutes", plugin.Table+"_operations",
-		plugin.Table+"_workers")
+		plugin.Table+"_workers", plugin.Table+"_handlers")
 }
 
 func disconnect(db *gorm.DB) error {

@@ -17,40 +17,24 @@ func (t *tour) scheduled(ctx context.Context) error {
 		return err
 	}
 	say("scheduler", "calls ProcessOnce every 100 ms")
-	sent, n, err := t.orderAndCount(ctx, rounds)
+	order := Order{Tenant: "north", Customer: "ada@example.com", Product: "tea", Quantity: 1}
+	err = t.shop.Place(ctx, &order)
+	say("app", "places order %d", order.ID)
+	sent, n := 0, 0
+	for err == nil && sent < 2 {
+		select {
+		case s := <-rounds:
+			sent, n = sent+s.Sent, n+1
+		case <-ctx.Done():
+			err = fmt.Errorf("   %d of 2 messages sent in %d rounds: %w", sent, n, ctx.Err())
+		}
+	}
 	if err := errors.Join(err, scheduler.Shutdown()); err != nil {
 		return err
 	}
-	say("scheduler", "%d messages sent in %d rounds; shut down", sent, n)
+	say("scheduler", "%d messages sent by round %d; shut down", sent, n)
 	records, err := t.show(ctx)
-	return errors.Join(err, same("records", states(records), "sent sent sent sent sent sent"))
-}
-
-// orderAndCount places three orders and counts the rounds until their messages are sent.
-func (t *tour) orderAndCount(
-	ctx context.Context, rounds <-chan outbox.Summary,
-) (sent, n int, err error) {
-	for range 3 {
-		order := Order{Tenant: "north", Customer: "ada@example.com", Product: "tea", Quantity: 1}
-		if err := t.shop.Place(ctx, &order); err != nil {
-			return 0, 0, err
-		}
-		say("app", "places order %d", order.ID)
-		if err := pause(ctx, 150*time.Millisecond); err != nil {
-			return 0, 0, err
-		}
-	}
-	for sent < 6 {
-		select {
-		case s := <-rounds:
-			sent += s.Sent
-			n++
-		case <-ctx.Done():
-			err := fmt.Errorf("   %d of 6 messages sent in %d rounds: %w", sent, n, ctx.Err())
-			return sent, n, err
-		}
-	}
-	return sent, n, nil
+	return errors.Join(err, same("records", states(records), "sent sent"))
 }
 
 func (t *tour) run(ctx context.Context) error {

@@ -126,7 +126,7 @@ func (t *tour) orderOf(ctx context.Context, customer string) (order Order, err e
 func (t *tour) retry(ctx context.Context) error {
 	t.mail.FailNext(2)
 	order := Order{
-		Tenant: "south", Customer: "grace@example.com", Phone: "+1 202 555 0102", Product: "tea",
+		Tenant: "east", Customer: "grace@example.com", Phone: "+1 202 555 0102", Product: "tea",
 		Quantity: 1,
 	}
 	if err := t.shop.Place(ctx, &order); err != nil {
@@ -193,7 +193,7 @@ func checkBackoff(attempts []attempt) error {
 
 func (t *tour) reject(ctx context.Context) error {
 	order := Order{
-		Tenant: "east", Customer: closedMailbox, Phone: "+1 202 555 0103",
+		Tenant: "south", Customer: closedMailbox, Phone: "+1 202 555 0103",
 		Product: "tea", Quantity: 1,
 	}
 	if err := t.shop.Place(ctx, &order); err != nil {
@@ -218,20 +218,20 @@ func (t *tour) reject(ctx context.Context) error {
 	)
 }
 
-func (t *tour) declare(ctx context.Context) error {
-	order, err := t.orderOf(ctx, "grace@example.com")
+func (t *tour) fanOut(ctx context.Context) error {
+	order, err := t.orderOf(ctx, "alan@example.com")
 	if err != nil {
 		return err
 	}
-	const corrected = "grace@example.org"
-	if err := t.db.WithContext(ctx).Model(&order).Update("customer", corrected).Error; err != nil {
+	if err := t.db.WithContext(ctx).Model(&order).Update("quantity", 2).Error; err != nil {
 		return err
 	}
-	say("app", "corrects the address of order %d; the model declares the mail", order.ID)
-	summary := t.round(ctx)
+	say("app", "changes order %d; the model declares one message, and a route copies it", order.ID)
+	t.round(ctx)
 	records, err := t.show(ctx)
-	return errors.Join(err,
-		same("sent", summary.Sent, 1),
-		same("records", states(records), "sent"),
+	var pick Pick
+	return errors.Join(err, t.db.WithContext(ctx).Take(&pick, "order_id = ?", order.ID).Error,
+		same("records", states(records), "sent sent"),
+		same("quantity on the warehouse's list", pick.Quantity, 2),
 	)
 }

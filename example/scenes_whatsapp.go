@@ -10,7 +10,7 @@ import (
 )
 
 func (t *tour) tenants(ctx context.Context) error {
-	for _, customer := range []string{"ada@example.com", "grace@example.com", closedMailbox} {
+	for _, customer := range []string{"ada@example.com", closedMailbox, "grace@example.com"} {
 		if _, err := t.announce(ctx, customer); err != nil {
 			return err
 		}
@@ -18,10 +18,12 @@ func (t *tour) tenants(ctx context.Context) error {
 	began := time.Now()
 	t.round(ctx)
 	took, least := time.Since(began), 2*time.Second/whatsAppRate
+	say("app", "enqueues an e-mail in the DeadLetter function of the topic")
+	t.round(ctx)
 	records, err := t.show(ctx)
 	if err := errors.Join(err,
-		same("records", states(records), "sent sent rejected"),
-		same("reason of the last", lastError(records[2]), "credentials/no_credentials"),
+		same("records", states(records), "sent sent rejected sent"),
+		same("reason of the third", lastError(records[2]), "credentials/no_credentials"),
 		same("the round respected the rate", took >= least, true),
 	); err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,7 @@ const (
 const (
 	typeConfirmation = "order_confirmation"
 	typeShipped      = "order_shipped"
+	typeChanged      = "order_changed"
 	typeCourierNear  = "courier_near"
 )
 
@@ -84,8 +86,8 @@ func (o *Order) OutboxMessages(
 		return []outbox.Message{
 			orderPlaced.Message(placed, outbox.Message{TenantID: o.Tenant}),
 		}, nil
-	case slices.Contains(change.Columns, "customer"): // a corrected address
-		return []outbox.Message{mailTo(o, typeConfirmation)}, nil
+	case slices.Contains(change.Columns, "quantity"): // the plugin's Route makes two of it
+		return []outbox.Message{mailTo(o, typeChanged)}, nil
 	}
 	return nil, nil
 }
@@ -152,6 +154,23 @@ func (s *Shop) Announce(ctx context.Context, orderID int64) (outbox.Receipt, err
 		return err
 	})
 	return receipt, err
+}
+
+// mailInstead sends an e-mail in place of a WhatsApp message that was rejected.
+func mailInstead(tx *gorm.DB, r outbox.Record) error {
+	if r.Status != outbox.StatusRejected { // it has expired, or may have arrived after all
+		return nil
+	}
+	var near CourierNear
+	var order Order
+	err := json.Unmarshal(r.Payload, &near)
+	if err == nil {
+		err = tx.First(&order, near.OrderID).Error
+	}
+	if err == nil {
+		_, err = outbox.Enqueue(tx, mailTo(&order, typeCourierNear))
+	}
+	return err
 }
 
 func mailTo(order *Order, messageType string) outbox.Message {

@@ -30,11 +30,11 @@ var scenes = []scene{
 	{"The mail server is down: the mail is retried with backoff", (*tour).retry},
 	{"The mail server refuses permanently: the mail is rejected with the reason", (*tour).reject},
 	{"A worker dies during a delivery: another takes over when the lease expires", (*tour).crash},
-	{"Each shop sends WhatsApp messages from its own number at a limited rate", (*tour).tenants},
+	{"Each shop has its own WhatsApp number, or falls back to e-mail", (*tour).tenants},
 	{"The reply to a WhatsApp message is lost: no retry, and a report finds it", (*tour).loseReply},
 	{"A scheduler calls ProcessOnce", (*tour).scheduled},
 	{"Run delivers and shuts down cleanly", (*tour).run},
-	{"A model declares its messages: a plain update enqueues a mail", (*tour).declare},
+	{"A plain update fans out to the customer and the warehouse", (*tour).fanOut},
 	{"A customer opts out: a waiting e-mail is not sent", (*tour).optOut},
 	{"Several messages share one request", (*tour).batch},
 }

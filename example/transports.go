@@ -108,3 +108,9 @@ func (w *Warehouse) OrderPlaced(ctx context.Context, event OrderPlaced, d outbox
 		return err
 	})
 }
+
+// OrderChanged corrects the pick list. Doing so twice is harmless.
+func (w *Warehouse) OrderChanged(ctx context.Context, order OrderMail, _ outbox.Delivery) error {
+	return w.db.WithContext(ctx).Model(&Pick{}).Where("order_id = ?", order.OrderID).
+		Update("quantity", order.Quantity).Error
+}

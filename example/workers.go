@@ -25,11 +25,13 @@ func allTransports(
 ) (map[string]outbox.Transport, error) {
 	mailer, mailErr := newMailer(mailPort)
 	whatsApp, whatsAppErr := newWhatsApp(whatsAppURL)
+	orders, ordersErr := outbox.Mux(
+		orderPlaced.Handle(warehouse.OrderPlaced),
+		outbox.Define[OrderMail](topicOrders, typeChanged).Handle(warehouse.OrderChanged),
+	)
 	return map[string]outbox.Transport{
-		topicEmail:    mailer,
-		topicWhatsApp: whatsApp,
-		topicOrders:   orderPlaced.Handle(warehouse.OrderPlaced),
-	}, errors.Join(mailErr, whatsAppErr)
+		topicEmail: mailer, topicWhatsApp: whatsApp, topicOrders: orders,
+	}, errors.Join(mailErr, whatsAppErr, ordersErr)
 }
 
 // workerConfig returns the common configuration of the workers. Its times are short for the tour.
@@ -37,9 +39,13 @@ func allTransports(
 func workerConfig(transports map[string]outbox.Transport) outbox.ProcessorConfig {
 	topics := map[string]outbox.TopicConfig{}
 	for topic, transport := range transports {
+		config := outbox.TopicConfig{Transport: transport}
 		// WhatsApp has no idempotency keys. A retry after a lost reply would deliver the message
 		// twice. An e-mail is retried: both copies have the same Message-ID.
-		topics[topic] = outbox.TopicConfig{Transport: transport, AtMostOnce: topic == topicWhatsApp}
+		if topic == topicWhatsApp {
+			config.AtMostOnce, config.DeadLetter = true, mailInstead
+		}
+		topics[topic] = config
 	}
 	return outbox.ProcessorConfig{
 		Topics:       topics,
