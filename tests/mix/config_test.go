@@ -32,6 +32,7 @@ type config struct {
 
 	// The disturbed topic.
 	AtMostOnce, Block, Breaker, Before bool
+	DeadLetter                         bool
 	OwnSenders, PerTenant              int
 	OwnTimes                           bool // it has a Timeout and a Backoff of its own
 	Rate                               policy.Rate
@@ -40,14 +41,15 @@ type config struct {
 	Keyed, Group                       bool
 
 	// The messages and the provider.
-	Keys        bool // most of the regular messages have ordering keys
-	Scheduled   bool // the regular messages are all enqueued first, each for its time
-	BacklogKeys int  // the number of ordering keys in the backlog
-	OneTenant   bool // the backlog has a tenant of its own, instead of those of the regular messages
-	Huge        bool // a paused backlog exceeds the 1,000 records or keys that one claim reads
-	CallTime    time.Duration
-	WholeCalls  bool   // the provider refuses a whole call because of one message
-	Poison      string // what a poison payload causes
+	OwnIDs, Route, Replace, Bytes bool // see features_test.go
+	Keys                          bool // most of the regular messages have ordering keys
+	Scheduled                     bool // the regular messages are all enqueued first, each for its time
+	BacklogKeys                   int  // the number of ordering keys in the backlog
+	OneTenant                     bool // the backlog has a tenant of its own, instead of those of the regular messages
+	Huge                          bool // a paused backlog exceeds the 1,000 records or keys that one claim reads
+	CallTime                      time.Duration
+	WholeCalls                    bool   // the provider refuses a whole call because of one message
+	Poison                        string // what a poison payload causes
 }
 
 // pick draws one of the values. Each name has its own random numbers, so a new setting leaves the
@@ -77,6 +79,10 @@ func draw(seed uint64) config {
 		Rate: pick(seed, "rate", policy.Rate{}, policy.Rate{}, policy.Rate{}, policy.Rate{},
 			policy.Rate{PerSecond: 20, Burst: 5}, policy.Rate{PerSecond: 20, Burst: 5, PerTenant: true}),
 		Batch: pick(seed, "batch", 0, 0, 5, 30),
+
+		DeadLetter: oneIn(3, "dead letter"),
+		OwnIDs:     oneIn(3, "own ids"), Route: oneIn(4, "route"), Replace: oneIn(3, "replace"),
+		Bytes: oneIn(3, "bytes"),
 
 		Keys: !oneIn(3, "keys"), Scheduled: oneIn(2, "scheduled"), Huge: oneIn(2, "huge"),
 		BacklogKeys: pick(seed, "backlog keys", 0, 0, 4, backlogSize/2),
@@ -129,6 +135,9 @@ func (c config) topicConfig(transport outbox.Transport, before outbox.Before) ou
 	}
 	if c.Before {
 		t.Before = before
+	}
+	if c.DeadLetter {
+		t.DeadLetter = noteDeath
 	}
 	if c.OwnTimes {
 		t.Timeout, t.Backoff = 30*time.Second, policy.Backoff{Base: time.Second, Max: 2 * time.Second}

@@ -93,6 +93,7 @@ func openDatabase(t *testing.T, c config, dsn string) *database {
 	plain, err := gorm.Open(db.dialector(db.pool), &gorm.Config{Logger: logger.Discard})
 	require.NoError(t, err)
 	require.NoError(t, plain.Use(outbox.Plugin{Fair: c.Fair}))
+	require.NoError(t, plain.Exec("CREATE TABLE deaths (id bigint, at bigint)").Error)
 	return db
 }
 
@@ -101,7 +102,11 @@ func (db *database) connect(t *testing.T, c config) (*gorm.DB, *client) {
 	cl := &client{db: db}
 	handle, err := gorm.Open(db.dialector(cl), &gorm.Config{Logger: logger.Discard})
 	require.NoError(t, err)
-	require.NoError(t, handle.Use(outbox.Plugin{Fair: c.Fair, DeleteSent: c.DeleteSent, SkipMigrate: true}))
+	plugin := outbox.Plugin{Fair: c.Fair, DeleteSent: c.DeleteSent, SkipMigrate: true}
+	if c.Route {
+		plugin.Route = route
+	}
+	require.NoError(t, handle.Use(plugin))
 	return handle, cl
 }
 

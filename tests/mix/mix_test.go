@@ -162,6 +162,9 @@ func (r *run) disturbed(normal baseline) {
 	// Recovery.
 	r.repair()
 	time.Sleep(r.halving() + r.CallTime + r.slack()/2) // until the last failures are recorded
+	if r.DeadLetter {
+		r.checkDeaths() // before a redrive revives the records
+	}
 	if d.remove != nil {
 		d.remove(r)
 	}
@@ -235,4 +238,10 @@ func (r *run) checkTable() {
 			r.problem("loss: %v is dead", m)
 		}
 	}, "status IN ('rejected', 'failed')")
+	if r.Route {
+		r.checkCopies()
+	}
+	if r.DeadLetter {
+		r.checkDeaths()
+	}
 }

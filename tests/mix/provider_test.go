@@ -35,6 +35,7 @@ type message struct {
 	id      int64
 	due     time.Time
 
+	called       bool
 	inCall       bool
 	overtaken    bool      // a later message of its key has been in a call
 	failed       int       // the last attempt that failed calls explain
@@ -68,6 +69,9 @@ type provider struct {
 	messages map[int64]*message
 	callKeys map[string]bool // of the keyed calls that it has accepted
 	problems []string
+
+	providerKeys map[string]*message
+	routed       map[string]bool // the provider keys of the copies that have arrived
 
 	// The disturbance sets these.
 	refusal     error     // the result of each bad message
@@ -109,6 +113,7 @@ func (p *provider) call(ds []outbox.Delivery) (results []outbox.BatchResult, err
 		for i, d := range ds {
 			ms[i] = p.messages[d.ID]
 			p.checkDelivery(ms[i], d)
+			p.checkContent(ms[i], d)
 			p.checkOrder(ms[i])
 			ms[i].inCall = true
 			if p.Group && d.TenantID != ds[0].TenantID {

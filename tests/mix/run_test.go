@@ -53,10 +53,12 @@ type process struct {
 func withRun(t *testing.T, c config, db *database, scenario func(*run)) {
 	r := &run{db: db, provider: &provider{
 		config: c, t: t, messages: map[int64]*message{}, callKeys: map[string]bool{},
+		providerKeys: map[string]*message{}, routed: map[string]bool{},
 	}}
 	r.app, _ = db.connect(t, c)
 	rig.Exec(t, r.app, "DELETE FROM outbox")
 	rig.Exec(t, r.app, "DELETE FROM outbox_lanes")
+	rig.Exec(t, r.app, "DELETE FROM deaths")
 	defer func() {
 		for _, p := range r.processes {
 			p.stop()
@@ -144,6 +146,9 @@ func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
 		Backoff: policy.Backoff{Base: 2500 * time.Millisecond, Max: 2500 * time.Millisecond},
 		Owner:   p.owner, Logger: slog.New(slog.DiscardHandler),
 	}
+	if r.Route {
+		cfg.Transports[copiesTopic] = outbox.TransportFunc(r.acceptCopy)
+	}
 	if r.Retention {
 		cfg.Retention = outbox.Retention{Sent: time.Second, Sink: func(tx *gorm.DB, _ []outbox.Record) error {
 			return tx.Exec("SELECT 1").Error
@@ -159,6 +164,12 @@ func (r *run) enqueue(ms ...*message) {
 	}
 	messages := make([]outbox.Message, len(ms))
 	for i, m := range ms {
+		if r.OwnIDs {
+			m.MessageID, m.IdempotencyKey = sharedID, m.name
+		}
+		if r.Bytes {
+			m.Payload = outbox.Bytes{ContentType: "application/avro", Data: []byte("\x00\xff" + m.name)}
+		}
 		messages[i] = m.Message
 	}
 	receipts := rig.Enqueue(r.t, handle, messages...)
@@ -233,6 +244,9 @@ func (r *run) backlog(from, to int, bad func(i int) bool) (ms []*message) {
 
 // traffic enqueues the waves. It calls begin before the first is due, and during before each.
 func (r *run) traffic(begin func(*run), during func(*run, int)) {
+	if r.Replace {
+		r.replaceUpdates()
+	}
 	for wave := 0; r.Scheduled && wave < waves; wave++ {
 		r.enqueue(r.wave(wave)...)
 	}
@@ -268,7 +282,7 @@ func (r *run) await(within time.Duration, holds func(*message) bool) *message {
 // mark changes the messages whose records match a condition.
 func (r *run) mark(change func(*message), where string, args ...any) (count int) {
 	var ids []int64
-	require.NoError(r.t, r.app.Table("outbox").Where(where, args...).Pluck("id", &ids).Error)
+	require.NoError(r.t, r.app.Table("outbox").Where("topic <> ?", copiesTopic).Where(where, args...).Pluck("id", &ids).Error)
 	r.locked(func() {
 		for _, id := range ids {
 			change(r.messages[id])
