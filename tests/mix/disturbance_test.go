@@ -89,10 +89,14 @@ func redrive(r *run) { r.redrive(0) }
 
 func (r *run) redrive(rate float64) {
 	r.mark(func(m *message) { m.redriven = time.Now() }, "status IN ('rejected', 'failed')")
-	_, err := outbox.Redrive(r.app, outbox.RedriveOptions{Rate: rate, Filter: outbox.Filter{
-		Statuses: []outbox.Status{outbox.StatusRejected, outbox.StatusFailed, outbox.StatusPending},
-	}})
-	require.NoError(r.t, err)
+	for _, f := range []outbox.Filter{
+		// Only those that were marked: another one can die before the next statement.
+		{Statuses: []outbox.Status{outbox.StatusRejected, outbox.StatusFailed}, EndedTo: time.Now()},
+		{Statuses: []outbox.Status{outbox.StatusPending}},
+	} {
+		_, err := outbox.Redrive(r.app, outbox.RedriveOptions{Rate: rate, Filter: f})
+		require.NoError(r.t, err)
+	}
 }
 
 func poison(r *run) {
