@@ -29,6 +29,8 @@ const (
 	maxCommitDelay = time.Hour
 	// A failed handler waits for as long as the record has been dead, within these bounds.
 	minRetry, maxRetry = time.Second, 10 * time.Minute
+	// maxLockWait is how long the other records wait while a failed one is being postponed.
+	maxLockWait = 10 * time.Second
 	// statementTimeout ends the wait for a dead connection.
 	statementTimeout = time.Minute
 )
@@ -225,9 +227,12 @@ func (r *Runner) handle(ctx context.Context, d store.Death, now time.Time) (bool
 	wait := min(max(now.Sub(d.At), minRetry), maxRetry)
 	r.log.Error("outbox: dead-letter handler failed; will retry",
 		"id", d.ID, "topic", d.Topic, "error", store.ErrorCode(err), "retry_in", wait)
-	return false, r.query(ctx, func(db *gorm.DB) error {
-		return r.store.PostponeHandler(db, d.ID, wait)
-	})
+	ctx, cancel := context.WithTimeout(ctx, maxLockWait)
+	defer cancel()
+	if err := r.store.PostponeHandler(r.db.WithContext(ctx), d.ID, wait); ctx.Err() == nil {
+		return false, err
+	}
+	return false, nil // it is still locked, and is skipped for as long as it stays so
 }
 
 var errPanic = &policy.Failure{Category: policy.CategoryPanic, Code: "panic"}

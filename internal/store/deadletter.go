@@ -163,29 +163,31 @@ func (s *Store) handlerIsDue() string {
 	return "(dead_retry_at IS NULL OR dead_retry_at <= " + s.engine.now() + ")"
 }
 
+// awaitingCall selects the record with this id if its handler is due.
+func (s *Store) awaitingCall(id int64) []condition {
+	return []condition{{"id = ? AND " + unhandled + " AND " + s.handlerIsDue(), []any{id}}}
+}
+
 // MarkHandled marks a record as handled in tx, and thereby locks it. It reports false if the record
 // is locked, is not due, or no longer needs its handler.
 func (s *Store) MarkHandled(tx *gorm.DB, id int64) (bool, error) {
-	return s.changeUnhandled(tx, id, map[string]any{
-		"dead_handled_at": gorm.Expr("dead_at"), "dead_retry_at": nil,
-	})
-}
-
-// PostponeHandler keeps all processors from passing a record to its handler for a while.
-func (s *Store) PostponeHandler(db *gorm.DB, id int64, wait time.Duration) error {
-	_, err := s.changeUnhandled(db, id, map[string]any{"dead_retry_at": s.after(wait)})
-	return err
-}
-
-func (s *Store) changeUnhandled(db *gorm.DB, id int64, values map[string]any) (bool, error) {
-	h := Session(db.Statement.Context, db)
-	record := []condition{{"id = ? AND " + unhandled + " AND " + s.handlerIsDue(), []any{id}}}
+	h := Session(tx.Statement.Context, tx)
+	record := s.awaitingCall(id)
 	free, err := s.engine.unlocked(s, s.where(h, record))
 	if err != nil {
 		return false, err
 	}
-	changed := s.where(h, append(record, free)).UpdateColumns(values)
-	return changed.RowsAffected > 0, changed.Error
+	marked := s.where(h, append(record, free)).UpdateColumns(map[string]any{
+		"dead_handled_at": gorm.Expr("dead_at"), "dead_retry_at": nil,
+	})
+	return marked.RowsAffected > 0, marked.Error
+}
+
+// PostponeHandler keeps all processors from passing a record to its handler for a while. It waits
+// for the record's lock, which a handler that has timed out holds until its rollback arrives.
+func (s *Store) PostponeHandler(db *gorm.DB, id int64, wait time.Duration) error {
+	return s.where(Session(db.Statement.Context, db), s.awaitingCall(id)).
+		UpdateColumn("dead_retry_at", s.after(wait)).Error
 }
 
 // notAwaitingHandlers returns the terms that keep retention from deleting unhandled records. A
