@@ -28,16 +28,20 @@ const MaxCopies = 1000
 //
 //   - If m has an IdempotencyKey or a MessageID, each copy with another Topic, Type or Recipient
 //     gets an idempotency key derived from these. A repeated Enqueue writes only missing copies.
-//   - A copy with another Recipient gets an OrderingKey derived from it, so that one recipient's
-//     messages neither wait for nor replace those of another.
+//   - A copy with another Recipient or TenantID gets an OrderingKey derived from these, so that one
+//     recipient's messages neither wait for nor replace those of another.
 //
 // A [Filter] with the keys of m therefore does not match such copies. To find or cancel them all,
-// give m a MessageID, which its copies share.
+// give m a MessageID, which its copies share. A consumer that receives two of them then takes the
+// second for a duplicate.
 type Route func(tx *gorm.DB, m Message) ([]Message, error)
 
 // RouteByType returns a [Route] that sends the messages of each listed type to the listed topics
 // instead of their own. Messages of other types are unchanged, and those of a type with an empty
 // list are not written. Do not modify the map afterward.
+//
+// What a [TopicConfig].DeadLetter function enqueues is routed too. Give a fallback a type that is
+// not listed, or it returns to the topic that has just failed, and to all the others.
 func RouteByType(topics map[string][]string) Route {
 	return func(_ *gorm.DB, m Message) ([]Message, error) {
 		listed, ok := topics[m.Type]
@@ -83,7 +87,10 @@ func (in *installation) enqueueRouted(tx *gorm.DB, ms []Message) ([]Receipt, err
 }
 
 // destination is what tells the copies of a message apart.
-type destination struct{ topic, kind, recipient string }
+type destination struct {
+	topic, kind, recipient string
+	tenant                 string // empty if it is that of the original
+}
 
 // route returns the copies of a message with their derived keys.
 func (in *installation) route(tx *gorm.DB, m Message) (copies []Message, err error) {
@@ -98,7 +105,6 @@ func (in *installation) route(tx *gorm.DB, m Message) (copies []Message, err err
 		return nil, check.Invalid("Route returned %d messages, at most %d are allowed",
 			len(routed), MaxCopies)
 	}
-	original := destination{m.Topic, m.Type, m.Recipient}
 	seen := map[destination]int{} // two endpoints can have the same URL
 	for _, c := range routed {
 		if c.MessageID, err = checkRouted(c); err != nil {
@@ -106,14 +112,18 @@ func (in *installation) route(tx *gorm.DB, m Message) (copies []Message, err err
 		}
 		c.IdempotencyKey = cmp.Or(c.IdempotencyKey, m.IdempotencyKey, m.MessageID, c.MessageID)
 		setDefault(&c.MessageID, m.MessageID)
-		to := destination{c.Topic, c.Type, c.Recipient}
+		to := destination{topic: c.Topic, kind: c.Type, recipient: c.Recipient}
+		if c.TenantID != m.TenantID {
+			to.tenant = "tenant " + c.TenantID
+		}
 		nth := strconv.Itoa(seen[to])
-		if to != original || seen[to] > 0 {
+		// Each tenant has its own idempotency keys, but not its own ordering keys.
+		if c.Topic != m.Topic || c.Type != m.Type || c.Recipient != m.Recipient || seen[to] > 0 {
 			c.IdempotencyKey = keys.ForCopy(
 				c.IdempotencyKey, maxName, to.topic, to.kind, to.recipient, nth)
 		}
-		if c.Recipient != m.Recipient || seen[to] > 0 {
-			c.OrderingKey = keys.ForCopy(c.OrderingKey, maxName, to.recipient, nth)
+		if c.Recipient != m.Recipient || to.tenant != "" || seen[to] > 0 {
+			c.OrderingKey = keys.ForCopy(c.OrderingKey, maxName, to.recipient, to.tenant, nth)
 		}
 		seen[to]++
 		copies = append(copies, c)

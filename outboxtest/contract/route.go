@@ -17,6 +17,7 @@ var routeChecks = []check{
 	{"writes a copy per topic, once", checkRouteByType},
 	{"reads endpoints in the transaction", checkRouteToEndpoints},
 	{"keeps the copies from blocking or replacing each other", checkCopiesAreIndependent},
+	{"tells copies apart by their tenants", checkRouteToTenants},
 	{"applies to typed and declared messages", checkRouteOfDeclared},
 	{"writes nothing if it fails", checkRouteRefusals},
 }
@@ -104,6 +105,27 @@ func checkCopiesAreIndependent(t *testing.T, db *gorm.DB) {
 	requireClean(t, newProcessor(t, db, cfg).ProcessAll(context.Background()))
 	require.Equal(t, []string{"1", "3"}, versions(slices.DeleteFunc(rec.Deliveries(), broken)))
 	require.Equal(t, 3, rec.Count())
+}
+
+func checkRouteToTenants(t *testing.T, db *gorm.DB) {
+	var tenants []string
+	install(t, db, outbox.Plugin{Route: func(_ *gorm.DB, m outbox.Message) ([]outbox.Message, error) {
+		copies := slices.Repeat([]outbox.Message{m}, len(tenants))
+		for i, tenant := range tenants {
+			copies[i].TenantID = tenant
+		}
+		return copies, nil
+	}})
+	first := update("price", 1)
+	first.IdempotencyKey = "v1"
+	tenants = []string{"b", "c"}
+	enqueue(t, db, first)
+	tenants = []string{"a", "b", "c"}
+	enqueue(t, db, first)
+	require.Len(t, records(t, db), 3, "a repeat writes only the new tenant's copy")
+	tenants = []string{"c", "a", "b"}
+	enqueue(t, db, update("price", 2))
+	require.Equal(t, []string{"2", "2", "2"}, versions(deliverAll(t, db)))
 }
 
 // shopPayment is a model that declares a typed message without a topic.
