@@ -34,6 +34,11 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 			program := buildEarlier(t, commit)
 			for _, engine := range engines {
 				t.Run(engine, func(t *testing.T) { shareATable(t, program, engine, commit != "e405c32") })
+				if commit == "4f0f208" {
+					t.Run(engine+" with new features", func(t *testing.T) {
+						useNewFeatures(t, program, engine)
+					})
+				}
 			}
 		})
 	}

@@ -117,3 +117,31 @@ func TestHalvesOfABatchAreNotStartedAfterItsTimeout(t *testing.T) {
 		require.False(t, f.OutcomeUnknown)
 	}
 }
+
+// Calls whose messages have the same message ids must not look like repeats of each other. A
+// message that is replaced after its answer was lost does not lend its key to the next one.
+func TestKeyedCallsWithSharedIDsAndReplace(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	provider := &keyedProvider{keys: map[string]bool{}}
+	topic := batched(t, outbox.BatchConfig{Size: 2, Keyed: true}, provider.send)
+	p := r.Processor(r.Open(), outbox.ProcessorConfig{
+		Topics: orders(topic), Backoff: policy.Backoff{Base: time.Hour, Max: time.Hour},
+	})
+	m := outbox.Message{MessageID: "8a59f4f5-d4a5-4f9f-835f-a0a58f99e2f2"}
+	for i := range 6 {
+		m.IdempotencyKey = fmt.Sprint(i)
+		if i >= 4 {
+			m.OrderingKey, m.Replace = "price", true
+		}
+		r.Enqueue(1, m)
+		if i >= 3 {
+			require.Zero(t, p.ProcessOnce(t.Context()).Sent)
+		}
+	}
+	require.Equal(t, 6, provider.delivered)
+	r.MakeDue()
+	require.Equal(t, 5, p.ProcessAll(t.Context()).Sent)
+	require.Equal(t, 6, provider.delivered, "each once")
+	require.Equal(t, 1, r.Count("last_error_code = 'replaced' AND idempotency_key = '4'"))
+}

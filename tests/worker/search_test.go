@@ -1,10 +1,15 @@
 package worker
 
 import (
+	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,4 +33,52 @@ func TestASearchEndsWithItsMessage(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 1000003, found.Next.ID)
 	require.Zero(t, found.Since, "a full page is no interrupted search")
+}
+
+// slowScan makes the first scan for a message id take longer than a search may.
+type slowScan struct{ done bool }
+
+func (s *slowScan) TraceQueryStart(
+	ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData,
+) context.Context {
+	if !s.done && strings.Contains(q.SQL, "message_id IN") {
+		s.done = true
+		rig.Pass(time.Minute)
+	}
+	return ctx
+}
+
+func (*slowScan) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func TestASearchThatRunsOutOfTimeUsesTheTimeInAMessageID(t *testing.T) {
+	t.Parallel()
+	const (
+		of2020 = "016f5e66-e800-7000-8000-000000000001"
+		chosen = "016f5e66-e800-7000-8000-000000000002" // enqueued years after its time
+	)
+	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+		r.Enqueue(3, outbox.Message{})
+		r.Exec("UPDATE outbox SET message_id = ?, created_at = '2020-01-01Z' WHERE id = 1", of2020)
+		r.Exec("UPDATE outbox SET message_id = ? WHERE id = 2", chosen)
+		r.Exec("UPDATE outbox SET id = 1000000 WHERE id = 3")
+		search := func(o outbox.SearchOptions) outbox.SearchResult {
+			found, err := outbox.Search(r.Open(func(c *pgx.ConnConfig) { c.Tracer = &slowScan{} }), o)
+			require.NoError(t, err)
+			require.Greater(t, found.Next.ID, int64(2), "the scan has not reached the record")
+			return found
+		}
+		for _, o := range []outbox.SearchOptions{
+			{Text: of2020}, {Filter: outbox.Filter{MessageID: of2020}},
+		} {
+			found := search(o).Records
+			require.Len(t, found, 1)
+			require.EqualValues(t, 1, found[0].ID)
+		}
+
+		first := search(outbox.SearchOptions{Text: chosen})
+		require.Empty(t, first.Records)
+		rest, err := outbox.Search(r.DB, outbox.SearchOptions{Text: chosen, After: first.Next})
+		require.NoError(t, err)
+		require.Len(t, rest.Records, 1)
+	})
 }

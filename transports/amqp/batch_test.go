@@ -49,3 +49,21 @@ func TestABadMessageFailsNoOtherOfItsBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnroutableMessageFailsNoOtherWithItsID(t *testing.T) {
+	b := theBroker(t)
+	b.exchange(t, "copies")
+	transport := newTransport(t, amqp.Config{ // the default exchange routes by queue name
+		URL: b.url(b.addr()), RoutingKey: func(d outbox.Delivery) string { return d.Recipient },
+	})
+	// The first message on a channel is published alone, and the others together.
+	ds := []outbox.Delivery{order, order, order}
+	ds[0].Recipient, ds[1].Recipient, ds[2].Recipient = "copies", "no such queue", "copies"
+
+	results, err := transport.SendBatch(t.Context(), ds)
+
+	require.NoError(t, err)
+	require.NoError(t, results[0].Err)
+	require.Equal(t, "312", policy.FailureOf(results[1].Err).Code)
+	require.NoError(t, results[2].Err)
+}

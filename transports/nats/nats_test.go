@@ -230,6 +230,31 @@ func TestAnotherMessageIsNoRepeat(t *testing.T) {
 	}
 }
 
+// Messages that share an id have their own UUIDs as provider keys.
+func TestASharedMessageIDIsNoRepeat(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	stream(t, js)
+	transport := newTransport(t, nats.Config{JetStream: js})
+	send := func(key string) (string, error) {
+		d := order
+		d.ProviderKey = key
+		return transport.Send(t.Context(), d)
+	}
+	for range 2 { // an operator can redrive a message that the stream has
+		for _, n := range []string{"1", "2"} {
+			id, err := send("8a59f4f5-d4a5-5f9f-835f-a0a58f99e2f" + n)
+			require.NoError(t, err)
+			require.Equal(t, "ORDERS:"+n, id)
+		}
+	}
+
+	const stored = "t:8a59f4f5-d4a5-5f9f-835f-a0a58f99e2" // as long as a UUID
+	_, err := send(stored)
+	require.NoError(t, err)
+	_, err = send(stored)
+	require.Equal(t, "duplicate", policy.FailureOf(err).Code)
+}
+
 func TestWhatIsOnTheWire(t *testing.T) {
 	js := connect(t, startServer(t).ClientURL())
 	stream(t, js)

@@ -1,6 +1,7 @@
 // Command worker is a process of an earlier release. It creates the outbox, and enqueues and
 // delivers messages until its standard input ends. It prints a line after its first delivery.
-// Its arguments are the name of a GORM dialect, a DSN and the path of a rig.Journal.
+// Its arguments are the name of a GORM dialect, a DSN, the path of a rig.Journal, and any topics
+// whose messages it must fail.
 package main
 
 import (
@@ -8,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"sync"
 	"time"
@@ -26,13 +28,13 @@ var dialects = map[string]func(string) gorm.Dialector{
 }
 
 func main() {
-	if err := run(dialects[os.Args[1]](os.Args[2]), os.Args[3]); err != nil {
+	if err := run(dialects[os.Args[1]](os.Args[2]), os.Args[3], os.Args[4:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(dialector gorm.Dialector, path string) error {
+func run(dialector gorm.Dialector, path string, failing []string) error {
 	journal, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -72,9 +74,30 @@ func run(dialector gorm.Dialector, path string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		cancel()
 	}()
-	enqueued := make(chan error)
-	go func() { enqueued <- enqueue(ctx, db) }()
-	return errors.Join(processor.Run(ctx), <-enqueued)
+	ended := make(chan error)
+	go func() { ended <- enqueue(ctx, db) }()
+	go func() { ended <- failAll(ctx, db, failing) }()
+	return errors.Join(processor.Run(ctx), <-ended, <-ended)
+}
+
+// failAll fails every message of the topics until ctx ends. It logs nothing, because the test takes
+// any log line for a problem.
+func failAll(ctx context.Context, db *gorm.DB, topics []string) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	fail := func(context.Context, outbox.Delivery) (string, error) { return "", io.EOF }
+	transports := map[string]outbox.Transport{}
+	for _, topic := range topics {
+		transports[topic] = outbox.TransportFunc(fail)
+	}
+	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: transports, Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		return err
+	}
+	return processor.Run(ctx)
 }
 
 // enqueue keeps the table busy until ctx ends.
