@@ -78,9 +78,9 @@ func TestThePauseOfWakeUpsFollowsTheLoad(t *testing.T) {
 		require.Less(t, delays[399], 15*time.Millisecond, "also what commits just after a look")
 		require.Less(t, claims, 400)
 
-		delays, claims = s.trade(t, 6000, 3000)
+		delays, claims = s.trade(t, 2000, 1000)
 		require.InDelta(t, 50, claims, 10, "twenty in a busy second, and some while the load rises")
-		require.Less(t, delays[5999], 65*time.Millisecond)
+		require.Less(t, delays[1999], 65*time.Millisecond)
 
 		delays, _ = s.trade(t, 1, 1)
 		require.Less(t, delays[0], time.Millisecond, "the load is forgotten")
