@@ -115,7 +115,7 @@ func TestOptions(t *testing.T) {
 	o, err := parseOptions([]string{"-quick", "-n", "500", "-workloads", "C1,D"}, io.Discard)
 	require.NoError(t, err)
 	require.Equal(t, 500, o.sizes.Messages, "given beside -quick")
-	require.Equal(t, 3, o.runs, "of -quick")
+	require.Equal(t, 300_000, o.sizes.Background, "of -quick")
 	require.Len(t, o.cases, 3)
 	require.Equal(t, "500", o.given["n"])
 

@@ -31,7 +31,8 @@ type options struct {
 
 // quick holds the flags of -quick. Flags on the command line take precedence.
 var quick = map[string]string{
-	"n": "40000", "runs": "3", "period": "1500ms", "settle": "500ms", "limit": "10s",
+	"n": "20000", "background": "300000", "runs": "5", "period": "800ms", "settle": "300ms",
+	"limit": "10s",
 }
 
 func parseOptions(args []string, complain io.Writer) (options, error) {

@@ -26,7 +26,7 @@ func Summary() report.Overview {
 				variant("Backlog with idempotency keys", "C1", "outbox-keys"),
 				variant("Backlog with 10,000 ordering keys", "C1", "outbox-order-10000"),
 				variant("Backlog with `Fair` and 10,000 tenants", "C1", "outbox-fair-10000"),
-				{Title: "Backlog behind a million sent rows", Cells: []report.Cell{
+				{Title: "Backlog in a table full of sent rows", Cells: []report.Cell{
 					{Value: rate("F-sent", ours), Base: rate("F-plain", ours)},
 				}},
 				row("Enqueue only, transactions/s", onPostgres, func(c column) report.Cell {
