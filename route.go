@@ -36,16 +36,16 @@ const MaxCopies = 1000
 // second for a duplicate.
 type Route func(tx *gorm.DB, m Message) ([]Message, error)
 
-// RouteByType returns a [Route] that sends the messages of each listed type to the listed topics
-// instead of their own. Messages of other types are unchanged, and those of a type with an empty
-// list are not written. Do not modify the map afterward.
+// RouteByType returns a [Route] that sends a message to all topics that are listed for its type. Do
+// not modify the map afterward.
 //
-// What a [TopicConfig].DeadLetter function enqueues is routed too. Give a fallback a type that is
-// not listed, or it returns to the topic that has just failed, and to all the others.
+// The message's own Topic must be empty or one of these. Otherwise it is left unchanged, so that a
+// [TopicConfig].DeadLetter function can enqueue a fallback of the same type on another topic.
+// Messages of types that are not listed are unchanged too.
 func RouteByType(topics map[string][]string) Route {
 	return func(_ *gorm.DB, m Message) ([]Message, error) {
 		listed, ok := topics[m.Type]
-		if !ok {
+		if !ok || m.Topic != "" && !slices.Contains(listed, m.Topic) {
 			return []Message{m}, nil
 		}
 		copies := make([]Message, len(listed))

@@ -28,7 +28,7 @@ func checkRouteByType(t *testing.T, db *gorm.DB) {
 	install(t, db, outbox.Plugin{Route: toBoth})
 	paid := mail("paid")
 	paid.IdempotencyKey = strings.Repeat("k", 200)
-	first := enqueue(t, db, mail("ignored"), paid, mail("unlisted"), paid)
+	first := enqueue(t, db, outbox.Message{Type: "ignored"}, paid, mail("unlisted"), paid)
 	all := records(t, db)
 	require.Len(t, all, 3)
 	require.Equal(t, []outbox.Receipt{
@@ -46,6 +46,11 @@ func checkRouteByType(t *testing.T, db *gorm.DB) {
 	_, err := outbox.SendAgain(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "paid"}})
 	require.NoError(t, err)
 	require.Len(t, records(t, db), 4, "the copy of the sent message is not routed")
+
+	fallback := mail("paid")
+	fallback.Topic = "letter"
+	require.Equal(t, "letter", record(t, db, enqueue(t, db, fallback)[0].ID).Topic)
+	require.Len(t, records(t, db), 5, "it does not return to the listed topics")
 }
 
 // toEndpoints sends a message to the notes of all orders, which stand for webhook endpoints.
