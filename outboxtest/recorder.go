@@ -23,7 +23,7 @@ type Recorder struct {
 	deliveries []outbox.Delivery
 	script     []Result
 	matching   []matching
-	inside     map[string]int // current deliveries by message id
+	inside     map[string]int // current deliveries by identity
 	most       int
 	arrived    chan struct{} // closed when the next delivery arrives
 }
@@ -91,14 +91,17 @@ func (r *Recorder) enter(d outbox.Delivery) (Result, int) {
 	if r.inside == nil {
 		r.inside = map[string]int{}
 	}
-	r.inside[d.ProviderKey]++
-	r.most = max(r.most, r.inside[d.ProviderKey])
+	r.inside[identity(d)]++
+	r.most = max(r.most, r.inside[identity(d)])
 	if r.arrived != nil {
 		close(r.arrived)
 		r.arrived = nil
 	}
 	return r.next(d), len(r.deliveries)
 }
+
+// identity tells messages apart, even those that share a message id or have no provider key.
+func identity(d outbox.Delivery) string { return d.MessageID + " " + d.ProviderKey }
 
 func (r *Recorder) next(d outbox.Delivery) Result {
 	for i := range r.matching {
@@ -121,8 +124,8 @@ func shift(results *[]Result) Result {
 func (r *Recorder) leave(d outbox.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.inside[d.ProviderKey]--; r.inside[d.ProviderKey] == 0 {
-		delete(r.inside, d.ProviderKey)
+	if r.inside[identity(d)]--; r.inside[identity(d)] == 0 {
+		delete(r.inside, identity(d))
 	}
 }
 
