@@ -35,7 +35,7 @@ func TestC30_EveryStatementUsesTheTableItIsTold(t *testing.T) {
 			rig.AfterLife(t, db, p)
 			require.Zero(t, rig.Scalar[int](t, db, `SELECT count(*) FROM "App_X"."avisos"`))
 			require.EqualValues(
-				t, 6,
+				t, 7,
 				rig.Scalar[int](
 					t, setUp,
 					"SELECT count(*) FROM pg_class WHERE relkind = 'r' AND relnamespace = '\"App_X\"'::regnamespace",
