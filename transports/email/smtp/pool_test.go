@@ -129,14 +129,18 @@ func TestLostIdleConnectionsAreReplaced(t *testing.T) {
 		"closed at MAIL":   answering("MAIL", ""),
 		"421 at MAIL":      answering("MAIL", "421 4.7.0 too many mails"),
 		"senseless MAIL":   answering("MAIL", "what?"),
-		"unasked-for word": func(s script) { s.say("250 ok"); answering("RSET", "250 ok")(s) },
+		"unasked-for word": answering("RSET", "250 ok"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var connections atomic.Int64
 			port := startScript(t, func(s script) {
 				if first := connections.Add(1) == 1; s.upTo(".\r\n") {
-					s.say("250 2.0.0 queued")
+					reply := []string{"250 2.0.0 queued"}
+					if first && name == "unasked-for word" {
+						reply = append(reply, "250 ok") // any later, it would pass for the reply to RSET
+					}
+					s.say(reply...)
 					if first {
 						whenIdle(s)
 						return
