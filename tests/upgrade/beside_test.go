@@ -166,6 +166,9 @@ func buildEarlier(t *testing.T, commit string) (program string) {
 	archive := filepath.Join(dir, "outbox.tar")
 	require.NoError(t, run("git", append(git, "archive", "--output", archive, commit)...))
 	require.NoError(t, run("tar", "-xf", archive, "-C", dir))
+	if commit == "e405c32" {
+		fixLostWakeUp(t, filepath.Join(dir, "claimer.go"))
+	}
 	for from, to := range map[string]string{
 		"../../go.mod": "go.mod", "../go.mod": "tests.mod", "../go.sum": "tests.sum",
 	} {
@@ -179,4 +182,15 @@ func buildEarlier(t *testing.T, commit string) (program string) {
 	require.NoError(t, run("go", "build", "-modfile", filepath.Join(dir, "tests.mod"),
 		"-ldflags", "-s -w", "-o", program, "./testdata/worker"))
 	return program
+}
+
+// fixLostWakeUp corrects a fault that only e405c32 has, and changes none of its statements. When a
+// claim finds nothing, its capacity is returned without a signal, and Run can wait for it forever.
+func fixLostWakeUp(t *testing.T, path string) {
+	source, err := os.ReadFile(path)
+	require.NoError(t, err)
+	const line = "c.booked.Add(-int64(booked))\n"
+	require.Contains(t, string(source), line)
+	fixed := strings.Replace(string(source), line, line+"tell(c.moved)\n", 1)
+	require.NoError(t, os.WriteFile(path, []byte(fixed), 0o600))
 }
