@@ -21,7 +21,7 @@ func Describe(s *store.Store, db *gorm.DB, table string, r Record, now time.Time
 		r.DueAt = *r.DueBeforeHold
 	}
 	why := r.reason(now)
-	if r.Status.Dead() && r.RedactedAt == nil {
+	if r.Status.Dead() && r.RedactedAt == nil && !r.replaced() {
 		why += remedy(r.ID, table)
 	}
 	if r.RedactedAt != nil {

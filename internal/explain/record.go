@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -65,12 +66,21 @@ func (r Record) reasonDead() string {
 	case r.Status == policy.StatusFailed:
 		return fmt.Sprintf("failed at %s, after %d of %d attempts%s",
 			at(r.DeadAt), r.Attempts, r.MaxAttempts, r.lastError())
+	case r.replaced():
+		return "was replaced by a newer message at " + at(r.DeadAt)
 	case r.category() == policy.CategorySuppressed:
 		return "was suppressed by the application at " + at(r.DeadAt) + r.code()
 	default:
 		return fmt.Sprintf("was rejected at %s, on attempt %d%s",
 			at(r.DeadAt), r.Attempts, r.lastError())
 	}
+}
+
+// replaced reports whether a message with Replace has ended this one. A replaced record without an
+// idempotency key looks like any cancelled one.
+func (r Record) replaced() bool {
+	return r.category() == policy.CategorySuppressed && r.OrderingKey != nil &&
+		valueOf(r.LastErrorCode) == store.CodeReplaced
 }
 
 func (r Record) reasonProcessing(now time.Time) string {
@@ -159,7 +169,7 @@ func (r Record) code() string {
 
 func (r Record) lastError() string {
 	if r.category() == policy.CategoryDeferred {
-		return "; the application has deferred it" + r.code()
+		return "; the application or its transport has deferred it" + r.code()
 	}
 	// after a redrive, the last error belongs to the attempts before it
 	if r.LastErrorCategory == nil || r.Attempts == 0 {

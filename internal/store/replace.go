@@ -5,6 +5,9 @@ import (
 	"gorm.io/gorm"
 )
 
+// CodeReplaced is the error code of a replaced record that has an idempotency key.
+const CodeReplaced = "replaced"
+
 // replace ends the pending records that the new record with this id replaces, and makes it due as
 // early as they were. It leaves records with higher ids, so that the latest message survives if
 // transactions race, and locked ones, as Cancel does.
@@ -26,7 +29,7 @@ func (s *Store) replace(tx *gorm.DB, r *Row, id int64) error {
 		"status": gorm.Expr(keyed + "'rejected' ELSE 'cancelled' END"),
 		"last_error_category": gorm.Expr(
 			keyed+"? ELSE last_error_category END", policy.CategorySuppressed),
-		"last_error_code": gorm.Expr(keyed + "'replaced' ELSE last_error_code END"),
+		"last_error_code": gorm.Expr(keyed + "'" + CodeReplaced + "' ELSE last_error_code END"),
 		"dead_at":         now, "failing_since": nil, "updated_at": now,
 	}).Error
 	if err != nil {

@@ -54,7 +54,7 @@ func checkDefer(t *testing.T, db *gorm.DB) {
 		why, err := outbox.Explain(db, r.ID)
 		require.NoError(t, err)
 		require.Contains(t, why, "is not due until "+morning.UTC().Format(time.RFC3339)+
-			"; the application has deferred it, code quiet_hours")
+			"; the application or its transport has deferred it, code quiet_hours")
 	}
 	require.WithinDuration(t, time.Now().AddDate(1, 0, 0), record(t, db, receipts[4].ID).DueAt, 48*time.Hour)
 

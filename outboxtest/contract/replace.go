@@ -116,6 +116,10 @@ func checkReplaceWithKeys(t *testing.T, db *gorm.DB) {
 	requireSound(t, r)
 	require.Equal(t, outbox.StatusRejected, r.Status)
 	require.Equal(t, "suppressed/replaced", text(r.LastErrorCategory)+"/"+text(r.LastErrorCode))
+	why, err := outbox.Explain(db, old)
+	require.NoError(t, err)
+	require.Contains(t, why, "was replaced by a newer message at ")
+	require.NotContains(t, why, "redrive", "that would send old data after the new")
 
 	redriven, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Topic: topic}})
 	require.NoError(t, err)
