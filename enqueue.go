@@ -240,7 +240,8 @@ func chosenID(m Message) (string, error) {
 	}
 	id, err := uuid.Parse(m.MessageID)
 	if err != nil || id == uuid.Nil {
-		return "", check.Invalid("MessageID must be a UUID other than the nil UUID, or empty")
+		return "", check.Invalid(
+			"MessageID must be a UUID other than the nil UUID; use IdempotencyKey for other IDs")
 	}
 	return id.String(), nil
 }

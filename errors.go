@@ -55,6 +55,8 @@ func checkTransaction(tx *gorm.DB) error {
 	switch {
 	case tx == nil || tx.Config == nil || tx.Statement == nil:
 		return check.Because(ErrNoTransaction, "the handle is nil")
+	case errors.Is(tx.Error, ErrNoTransaction): // from Join
+		return tx.Error
 	case tx.Error != nil:
 		return check.Because(ErrNoTransaction, "the handle already has an error: %w", tx.Error)
 	case tx.DryRun:

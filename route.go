@@ -110,6 +110,9 @@ func (in *installation) route(tx *gorm.DB, m Message) (copies []Message, err err
 		if c.MessageID, err = checkRouted(c); err != nil {
 			return nil, err
 		}
+		if c.Topic == "" {
+			return nil, check.Invalid("Topic is empty, and Route sets none for type %q", c.Type)
+		}
 		c.IdempotencyKey = cmp.Or(c.IdempotencyKey, m.IdempotencyKey, m.MessageID, c.MessageID)
 		setDefault(&c.MessageID, m.MessageID)
 		to := destination{topic: c.Topic, kind: c.Type, recipient: c.Recipient}

@@ -33,8 +33,9 @@ func checkJoin(t *testing.T, db *gorm.DB) {
 		require.ErrorIs(t, err, outbox.ErrNoTransaction)
 	}
 	require.Equal(t, []string{"1"}, versions(deliverAll(t, db)))
-	for _, handle := range []*gorm.DB{outbox.Join(db, nil), db} { // db itself is unchanged
-		_, err = outbox.Enqueue(handle, mail("outside"))
-		require.ErrorIs(t, err, outbox.ErrNoTransaction)
-	}
+	_, err = outbox.Enqueue(outbox.Join(db, nil), mail("outside"))
+	require.ErrorIs(t, err, outbox.ErrNoTransaction)
+	require.EqualError(t, err, "outbox: no transaction: the *sql.Tx is nil")
+	_, err = outbox.Enqueue(db, mail("outside"))
+	require.ErrorIs(t, err, outbox.ErrNoTransaction, "db itself is unchanged")
 }

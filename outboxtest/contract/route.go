@@ -172,7 +172,7 @@ func checkRouteRefusals(t *testing.T, db *gorm.DB) {
 		return []outbox.Message{m}, nil
 	}})
 	requireRefused(t, db, mail("too many"), "Route returned 1001 messages")
-	requireRefused(t, db, mail("no topic"), "Topic")
+	requireRefused(t, db, mail("no topic"), `Topic is empty, and Route sets none for type "no topic"`)
 	requireRefused(t, db, mail("long key"), "IdempotencyKey")
 	invalid := mail("fails")
 	invalid.MessageID = "7"
