@@ -114,8 +114,8 @@ type RedriveOptions struct {
 // pending with their attempts reset, and are due immediately or at o.Rate per second, in the order
 // in which they died.
 //
-// Redrive skips messages that [TopicConfig].Before dropped, unless the filter selects them by
-// Category (suppressed), Code, ID or idempotency key.
+// Redrive skips messages that [TopicConfig].Before dropped or [Message].Replace suppressed, unless
+// the filter selects them by Category (suppressed), Code, ID or idempotency key.
 //
 // If the filter's Statuses include StatusPending, Redrive also retries messages that are in backoff
 // after a failed attempt, for example once the provider has recovered. These keep their attempt

@@ -64,7 +64,8 @@ type Message struct {
 	//
 	// A replaced message that has an idempotency key keeps it, so that a repeated request cannot
 	// bring back old data. Its status is therefore rejected instead of cancelled, with the category
-	// suppressed and the code "replaced".
+	// suppressed and the code "replaced". With a [Route], this holds for each copy: a recipient
+	// that was added since the first request still gets the repeated one.
 	Replace bool
 	// Payload is the message data. It is marshaled to JSON; a json.RawMessage is stored as is. A
 	// nil payload becomes JSON null, which [Decode] returns as the zero value. Enqueue rejects

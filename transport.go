@@ -61,7 +61,8 @@ func Handle[T any](handler func(ctx context.Context, v T, d Delivery) error) Tra
 
 // Bytes is a payload that is not JSON, such as a Protobuf or Avro message. The webhook and broker
 // transports send Data with its ContentType, and [Decode] returns the Bytes again, in a transport
-// or in a consumer. It must be the whole payload: inside another value, it stays JSON.
+// or in a consumer. It must be the whole payload: in a field of a struct, it stays JSON. Do not
+// embed it, because its MarshalJSON method would then drop the other fields.
 //
 // The outbox stores it as a JSON array of a reserved marker, the content type and Data in base64.
 // That array is what [Delivery].Payload and [Record].Payload contain, and what [Plugin].MaxPayload
