@@ -23,9 +23,13 @@ func TestC27_NoTransactionIsOpenDuringADelivery(t *testing.T) {
 	r := rig.New(t)
 	r.Enqueue(3, outbox.Message{})
 	j, gate := rig.NewJournal(t), rig.NewGate(t, rig.Accept)
-	stop := r.Start(r.Processor(r.Open(
+	db := r.Open(
 		rig.Setting("application_name", application), rig.Setting("idle_in_transaction_session_timeout", "1s"),
-	),
+	)
+	pool, err := db.DB()
+	require.NoError(t, err)
+	pool.SetMaxIdleConns(100) // so that only the server can end a session
+	stop := r.Start(r.Processor(db,
 		outbox.ProcessorConfig{
 			Transports:   map[string]outbox.Transport{rig.Orders: j.Transport("worker", gate.Send)},
 			PollInterval: 100 * time.Millisecond,
