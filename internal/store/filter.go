@@ -192,6 +192,17 @@ func (s *Store) where(db *gorm.DB, terms []condition) *gorm.DB {
 	return db
 }
 
+// byIDs restricts a query to records with these ids, for a statement that locks them. MySQL would
+// scan a small table instead. At REPEATABLE READ, that locks every record and gap, and other
+// enqueues would wait until the caller's transaction ends.
+func (s *Store) byIDs(query *gorm.DB, ids []int64) *gorm.DB {
+	if s.sql[idsFrom] != "" {
+		query = query.Table(s.sql[idsFrom])
+	}
+	term := s.withIDs(ids)
+	return query.Where(term.sql, term.args...)
+}
+
 // Count returns the number of selected records, at most limit. A limit of zero means no limit.
 func (s *Store) Count(db *gorm.DB, f Filter, limit int) (int64, error) {
 	if f.Unsent() {

@@ -114,11 +114,11 @@ func (s *Store) cancel(tx *gorm.DB, f Filter, limit int) (found int, cancelled i
 		return 0, 0, err
 	}
 	now := gorm.Expr(s.engine.now())
-	terms := []condition{s.withIDs(ids)}
+	var terms []condition
 	if !f.AnyTenant {
 		terms = append(terms, condition{s.sql[tenantTerm], []any{f.Tenant}}) // see vitess.go
 	}
-	changed := s.where(Session(tx.Statement.Context, tx), terms).
+	changed := s.byIDs(s.where(Session(tx.Statement.Context, tx), terms), ids).
 		Where("status = ? OR blocks_key", policy.StatusPending).
 		UpdateColumns(map[string]any{
 			"status": policy.StatusCancelled, "dead_at": now, "blocks_key": nil,

@@ -52,7 +52,7 @@ WITH c AS (SELECT CAST({now} + INTERVAL ? MICROSECOND AS CHAR) AS at) SELECT at 
 		tenantText:            `CAST({tenant} AS CHAR)`,
 		anyTenantTerm: `{tenant} IN (
 	SELECT t.tenant FROM (SELECT DISTINCT {tenant} AS tenant FROM {table}) AS t)`,
-		idsTerm:     `id IN ?`,
+		idsTerm: `id IN ?`, idsFrom: `{table} FORCE INDEX (PRIMARY)`,
 		failingTerm: `external_id IS NULL AND ` + failing, failingFrom: mysqlFailing,
 		orderedTerm:   `open_key IS NOT NULL AND dead_at IS NULL`,
 		openKeyTerm:   `topic = ? AND open_key = ?`,

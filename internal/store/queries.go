@@ -115,6 +115,7 @@ const (
 	tenantTerm            // tenant
 	anyTenantTerm         // none
 	idsTerm               // see dialect.idsParam
+	idsFrom               // none; the table for statements that lock records by id; optional
 	failingTerm           // none; unfinished records with a failed attempt
 	failingFrom           // none; the table to read them from; optional
 	orderedTerm           // none; unfinished records with an ordering key

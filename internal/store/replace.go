@@ -21,11 +21,11 @@ func (s *Store) replace(tx *gorm.DB, r *Row, id int64) error {
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	replaced := []condition{tenant, s.withIDs(ids), {"status = 'pending'", nil}}
+	replaced := func() *gorm.DB { return s.byIDs(s.where(h, []condition{tenant}), ids) }
 	// A cancelled record would give up its idempotency key.
 	const keyed = "CASE WHEN idempotency_key IS NOT NULL THEN "
 	now := gorm.Expr(s.engine.now())
-	err = s.where(h, replaced).UpdateColumns(map[string]any{
+	err = replaced().Where("status = 'pending'").UpdateColumns(map[string]any{
 		"status": gorm.Expr(keyed + "'rejected' ELSE 'cancelled' END"),
 		"last_error_category": gorm.Expr(
 			keyed+"? ELSE last_error_category END", policy.CategorySuppressed),
@@ -36,7 +36,7 @@ func (s *Store) replace(tx *gorm.DB, r *Row, id int64) error {
 		return err
 	}
 	var earliest storedTime
-	err = s.where(h, replaced[:2]).Select(s.engine.exact("min(due_at)")).Row().Scan(&earliest)
+	err = replaced().Select(s.engine.exact("min(due_at)")).Row().Scan(&earliest)
 	if err != nil {
 		return err
 	}

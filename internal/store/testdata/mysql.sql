@@ -830,6 +830,9 @@ SELECT count(sent_at), count(*), coalesce(max(id), 0) FROM newest;
 -- name: idsTerm
 id IN ?;
 
+-- name: idsFrom
+`outbox` FORCE INDEX (PRIMARY);
+
 -- name: failingTerm
 external_id IS NULL AND failing_since IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL;
 

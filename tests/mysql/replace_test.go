@@ -1,0 +1,46 @@
+package mysql
+
+import (
+	"database/sql"
+	"slices"
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// Both transactions stay open, so a second one that waits for the first ends with error 1205.
+func TestReplaceAndCancelLockOnlyTheirOwnRecords(t *testing.T) {
+	price := outbox.Message{Topic: "email", Type: "price", OrderingKey: "product:1"}
+	latest := price
+	latest.Replace = true
+	enqueue := func(m outbox.Message) func(tx *gorm.DB) error {
+		return func(tx *gorm.DB) error {
+			_, err := outbox.Enqueue(tx, m)
+			return err
+		}
+	}
+	cancel := func(tx *gorm.DB) error {
+		_, err := outbox.Cancel(tx, outbox.Filter{Type: "price"})
+		return err
+	}
+	other := enqueue(rig.Mail("other"))
+	for name, steps := range map[string][]func(tx *gorm.DB) error{
+		"Replace first": {enqueue(latest), other}, "Replace second": {other, enqueue(latest)},
+		"Cancel first": {cancel, other}, "Cancel second": {other, cancel},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, database newDatabase) {
+				db := open(t, database(t), param("innodb_lock_wait_timeout", "1"))
+				require.NoError(t, db.Use(outbox.Plugin{}))
+				rig.Enqueue(t, db, slices.Repeat([]outbox.Message{price}, 20)...)
+				for _, step := range steps {
+					tx := rig.Begin(t, db, &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+					require.NoError(t, step(tx))
+				}
+			})
+		})
+	}
+}
