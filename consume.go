@@ -80,7 +80,7 @@ func (in *installation) consumeOnce(
 	if err := checkConsumption(consumer, messageID, fn); err != nil {
 		return false, err
 	}
-	inner := tx.Session(&gorm.Session{NewDB: true, Context: tx.Statement.Context})
+	inner := store.Fresh(tx)
 	err = store.Savepoint(inner, func() error {
 		ran, err = in.store.MarkConsumed(inner, consumer, messageID, tenantID)
 		if err != nil || !ran {

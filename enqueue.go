@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"bytes"
 	"crypto/rand"
 	"database/sql"
 	"encoding/json"
@@ -16,6 +17,7 @@ import (
 	"github.com/gorm-outbox/outbox/internal/jsoncheck"
 	"github.com/gorm-outbox/outbox/internal/keys"
 	"github.com/gorm-outbox/outbox/internal/store"
+	"gorm.io/datatypes"
 	"gorm.io/gorm"
 )
 
@@ -88,7 +90,7 @@ func (in *installation) enqueueObserved(tx *gorm.DB, ms []Message) ([]Receipt, e
 // same database. The caller still commits or rolls back tx. If tx is nil, the handle carries
 // [ErrNoTransaction].
 func Join(db *gorm.DB, tx *sql.Tx) *gorm.DB {
-	joined := db.Session(&gorm.Session{NewDB: true, Context: contextOf(db)})
+	joined := store.Fresh(db)
 	if tx == nil {
 		_ = joined.AddError(check.Because(ErrNoTransaction, "the *sql.Tx is nil"))
 	} else {
@@ -347,6 +349,12 @@ func (in *installation) payload(v any) (json.RawMessage, error) {
 	if checked, ok := v.(validator); ok && !check.IsNil(v) {
 		if err := checked.Validate(); err != nil {
 			return nil, err
+		}
+	}
+	// A record's payload must fit again: without PostgreSQL's spaces, and without new escapes.
+	if stored, ok := v.(datatypes.JSON); ok {
+		if compact := new(bytes.Buffer); json.Compact(compact, stored) == nil {
+			v = json.RawMessage(compact.Bytes())
 		}
 	}
 	return jsoncheck.Marshal(v, in.plugin.MaxPayload)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/keys"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
 
@@ -26,14 +27,15 @@ const MaxCopies = 1000
 //
 // The outbox keeps the copies from interfering with each other:
 //
-//   - If m has an IdempotencyKey or a MessageID, each copy with another Topic, Type or Recipient
-//     gets an idempotency key derived from these. A repeated Enqueue writes only missing copies.
+//   - If m has an IdempotencyKey or a MessageID, each copy with another Topic, Type, Recipient or
+//     TenantID gets an idempotency key derived from these. A repeated Enqueue writes only missing
+//     copies.
 //   - A copy with another Recipient or TenantID gets an OrderingKey derived from these, so that one
 //     recipient's messages neither wait for nor replace those of another.
 //
 // A [Filter] with the keys of m therefore does not match such copies. To find or cancel them all,
-// give m a MessageID, which its copies share. A consumer that receives two of them then takes the
-// second for a duplicate.
+// give m a MessageID, which its copies share until [Revise] gives one a new ID. A consumer that
+// receives two of them then takes the second for a duplicate.
 type Route func(tx *gorm.DB, m Message) ([]Message, error)
 
 // RouteByType returns a [Route] that sends a message to all topics that are listed for its type. Do
@@ -89,7 +91,7 @@ func (in *installation) enqueueRouted(tx *gorm.DB, ms []Message) ([]Receipt, err
 // destination is what tells the copies of a message apart.
 type destination struct {
 	topic, kind, recipient string
-	tenant                 string // empty if it is that of the original
+	tenants                string // of the original and the copy; empty if they are the same
 }
 
 // route returns the copies of a message with their derived keys.
@@ -97,7 +99,7 @@ func (in *installation) route(tx *gorm.DB, m Message) (copies []Message, err err
 	if m.MessageID, err = checkRouted(m); err != nil {
 		return nil, err
 	}
-	routed, err := in.plugin.Route(tx.Session(&gorm.Session{NewDB: true}), m)
+	routed, err := in.plugin.Route(store.Fresh(tx), m)
 	if err != nil {
 		return nil, wrapInTransaction("route", err)
 	}
@@ -116,22 +118,32 @@ func (in *installation) route(tx *gorm.DB, m Message) (copies []Message, err err
 		c.IdempotencyKey = cmp.Or(c.IdempotencyKey, m.IdempotencyKey, m.MessageID, c.MessageID)
 		setDefault(&c.MessageID, m.MessageID)
 		to := destination{topic: c.Topic, kind: c.Type, recipient: c.Recipient}
-		if c.TenantID != m.TenantID {
-			to.tenant = "tenant " + c.TenantID
+		if source, target := in.spelling(m.TenantID), in.spelling(c.TenantID); source != target {
+			to.tenants = source + "\x00" + target
 		}
 		nth := strconv.Itoa(seen[to])
-		// Each tenant has its own idempotency keys, but not its own ordering keys.
-		if c.Topic != m.Topic || c.Type != m.Type || c.Recipient != m.Recipient || seen[to] > 0 {
+		elsewhere := c.Recipient != m.Recipient || to.tenants != "" || seen[to] > 0
+		if elsewhere || c.Topic != m.Topic || c.Type != m.Type {
 			c.IdempotencyKey = keys.ForCopy(
-				c.IdempotencyKey, maxName, to.topic, to.kind, to.recipient, nth)
+				c.IdempotencyKey, maxName, to.topic, to.kind, to.recipient, nth, to.tenants)
 		}
-		if c.Recipient != m.Recipient || to.tenant != "" || seen[to] > 0 {
-			c.OrderingKey = keys.ForCopy(c.OrderingKey, maxName, to.recipient, to.tenant, nth)
+		if elsewhere {
+			c.OrderingKey = keys.ForCopy(c.OrderingKey, maxName, to.recipient, nth, to.tenants)
 		}
 		seen[to]++
 		copies = append(copies, c)
 	}
 	return copies, nil
+}
+
+// spelling returns a tenant id as its column returns it. An id that the column cannot hold is
+// returned unchanged, because the original of a copy is not stored and need not have a tenant.
+func (in *installation) spelling(tenant string) string {
+	stored, err := in.tenant(tenant)
+	if err != nil {
+		return tenant
+	}
+	return stored
 }
 
 // checkRouted validates the fields from which keys are derived, because a derived key would hide

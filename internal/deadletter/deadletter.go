@@ -59,8 +59,8 @@ func New(
 	s *store.Store, db *gorm.DB, handlers map[string]Handler, poll time.Duration, log *slog.Logger,
 ) *Runner {
 	return &Runner{
-		store: s, db: db, handlers: handlers, topics: slices.Sorted(maps.Keys(handlers)),
-		poll: poll, log: log, created: time.Now(),
+		store: s, db: store.Fresh(db), handlers: handlers,
+		topics: slices.Sorted(maps.Keys(handlers)), poll: poll, log: log, created: time.Now(),
 	}
 }
 

@@ -62,8 +62,9 @@ func VisibleASCII(s string) bool {
 	return true
 }
 
-// ForCopy returns key followed by a hash of itself and of the parts, which contain no NUL. It
-// shortens key so that the result has at most limit characters. An empty key stays empty.
+// ForCopy returns key followed by a hash of itself and of the parts, of which only the last may
+// contain NUL. It shortens key so that the result has at most limit characters. An empty key stays
+// empty.
 //
 // The results are stored, so a change would make repeated requests enqueue their messages again.
 func ForCopy(key string, limit int, parts ...string) string {

@@ -227,7 +227,7 @@ func (s *Store) deletePart(
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	tx := db.Session(&gorm.Session{NewDB: true, Context: db.Statement.Context})
+	tx := Fresh(db)
 	tx.Statement.ConnPool = own.Statement.ConnPool
 	if err := sink(tx, ids); err != nil {
 		return sinkError{err}
