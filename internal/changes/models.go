@@ -122,4 +122,12 @@ func (s *statement) hasKey(model reflect.Value, key string) bool {
 	return own == key
 }
 
-func (s *statement) session() *gorm.DB { return s.db.Session(&gorm.Session{NewDB: true}) }
+// session returns a handle like that of a hook, but without the SQL and the clauses of the write.
+// A hook that queries through WithContext would otherwise run the write again.
+func (s *statement) session() *gorm.DB {
+	h := s.db.Session(&gorm.Session{NewDB: true, Context: s.db.Statement.Context})
+	h.Statement.SQL.Reset()
+	h.Statement.Vars = nil
+	clear(h.Statement.Clauses)
+	return h
+}
