@@ -102,7 +102,8 @@ type RedriveOptions struct {
 	// the provider. Zero makes them all due at once.
 	Rate float64
 	// NewRecipient, if set, is the corrected address that SendAgain sends the copies to. Filter
-	// must then set IDs, MessageID or Recipient. Redrive rejects it; use [Revise] instead.
+	// must then set IDs, Recipient, or a MessageID that matches only one message. Redrive rejects
+	// it; use [Revise] instead.
 	NewRecipient string
 	// DryRun counts the records without changing them.
 	DryRun bool
@@ -257,7 +258,20 @@ func (in *installation) sentSelection(db *gorm.DB, o RedriveOptions) (store.Filt
 	if err == nil {
 		err = ownTransactions(db)
 	}
+	if f := o.Filter; err == nil && o.NewRecipient != "" && f.IDs == nil && f.Recipient == "" {
+		err = in.requireOne(db, selection)
+	}
 	return selection, err
+}
+
+// requireOne refuses a MessageID that messages share, because they may be for different people.
+func (in *installation) requireOne(db *gorm.DB, f store.Filter) error {
+	n, err := in.store.Count(db, f, 2)
+	if err == nil && n > 1 {
+		return check.Invalid("send again: several messages have this MessageID; " +
+			"with NewRecipient, also filter by IDs or by Recipient")
+	}
+	return wrap("send again", err)
 }
 
 // Redact erases the content of messages, for example on a data deletion request, and returns the

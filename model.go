@@ -128,7 +128,8 @@ type Delivery struct {
 	MessageID string
 	// ProviderKey is the idempotency key to pass to the provider: 1 to 256 visible ASCII
 	// characters, the same on every attempt and different for every message. It equals a generated
-	// MessageID, except for some messages enqueued by an earlier version; see docs/upgrading.md.
+	// MessageID, unless the message once had a chosen one. Some messages of an earlier version
+	// differ too; see docs/upgrading.md.
 	ProviderKey string
 	// Attempt is the number of this attempt, starting at 1.
 	Attempt int
