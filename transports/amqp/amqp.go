@@ -211,6 +211,7 @@ func (t *Transport) job(d outbox.Delivery) (*job, error) {
 		headers[attributePrefix+name] = value
 	}
 	headers[HeaderTopic] = d.Topic
+	delete(headers, HeaderTenant) // a consumer may have passed on the headers that it received
 	if d.TenantID != "" {
 		headers[HeaderTenant] = d.TenantID
 	}

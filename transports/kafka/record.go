@@ -67,6 +67,9 @@ func (b *block) headersOf(d *outbox.Delivery, w wire.Wire) []kgo.RecordHeader {
 	}
 	set := b.headers[begin:] // these take precedence over the message's
 	for name, value := range w.Headers(d.Headers) {
+		if name == HeaderTenant || name == HeaderType {
+			continue // a consumer may have passed on the headers that it received
+		}
 		if !slices.ContainsFunc(set, func(h kgo.RecordHeader) bool { return h.Key == name }) {
 			b.addHeader(name, value)
 		}

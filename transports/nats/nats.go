@@ -12,7 +12,8 @@
 // messages enqueued by an earlier version; see docs/upgrading.md.
 //
 // A message cannot be used to send commands to the server. Config.Subject lists the subjects that
-// are rejected. A header whose name starts with Nats- is rejected with the code bad_header.
+// are rejected. A header whose name starts with Nats- is rejected with the code bad_header,
+// except that the provider key replaces Nats-Msg-Id.
 //
 // A full stream (with DiscardNew), account or server refuses a message without storing it. The
 // outbox retries after at least one minute, and the failure's code is the server's error code.
@@ -150,6 +151,9 @@ func (t *Transport) message(d outbox.Delivery) (*client.Msg, error) {
 	}
 	m := &client.Msg{Subject: subject, Data: w.Body, Header: client.Header{}}
 	for name, value := range w.Headers(d.Headers) {
+		if name == HeaderTenant || name == HeaderType || name == jetstream.MsgIDHeader {
+			continue // a consumer may have passed on the headers that it received
+		}
 		// The server executes some headers, such as Nats-Rollup, which deletes messages of the
 		// stream.
 		if strings.HasPrefix(strings.ToLower(name), "nats-") || !headerName(name) {

@@ -165,6 +165,11 @@ func (t *Transport) message(d outbox.Delivery) (*message.Message, error) {
 	// The publisher may keep the body after the delivery ends.
 	m := message.NewMessage(d.MessageID, slices.Clone(w.Body))
 	maps.Copy(m.Metadata, w.Headers(d.Headers))
+	for _, own := range []string{
+		MetadataMessageID, MetadataProviderKey, MetadataType, MetadataTenant, MetadataOrderingKey,
+	} {
+		delete(m.Metadata, own) // a consumer may have passed on the metadata that it received
+	}
 	for name, value := range w.Attributes {
 		m.Metadata[attributePrefix+name] = value
 	}

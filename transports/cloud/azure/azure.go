@@ -148,6 +148,7 @@ func (t *Transport) entry(d outbox.Delivery) (entry, error) {
 	e.BrokerProperties.MessageID = message.Identifier(d.ProviderKey)
 	e.BrokerProperties.Label = d.Type
 	e.BrokerProperties.ContentType = properties["content-type"]
+	delete(properties, orderingKey) // a consumer may have passed on those that it received
 	if err == nil && d.OrderingKey != "" {
 		properties[orderingKey] = d.OrderingKey
 		e.BrokerProperties.SessionID = message.Identifier(d.OrderingKey)
