@@ -136,6 +136,8 @@ func (c *cause) system(err error) bool {
 			c.unanswered = true
 			c.be(CategoryNetwork, codeEOF)
 		} else {
+			// net/http returns it unwrapped from the body of a truncated response.
+			c.unanswered = c.unanswered || err == io.ErrUnexpectedEOF
 			c.be(CategoryUnknown, codeEOF)
 		}
 	case context.Canceled:

@@ -133,6 +133,7 @@ func (s *search) send(part []int) {
 		return
 	}
 	f.Class = policy.Transient // no message is rejected for what may be the fault of another
+	f.Unattempted = false      // or the same call would be refused forever
 	s.calls++
 	s.fail(part, &f)
 }

@@ -73,8 +73,7 @@ type call struct {
 func (q *Queue) completeCalls(
 	ctx context.Context, r ClaimRequest, claims []*Claim,
 ) ([]*Claim, error) {
-	calls, err := q.calls(q.session(ctx), slices.DeleteFunc(slices.Clone(claims),
-		func(c *Claim) bool { return c.Closed != "" || c.UnknownSince.IsZero() }))
+	calls, err := q.calls(q.session(ctx), claims)
 	if err != nil {
 		return nil, err
 	}
@@ -133,9 +132,11 @@ type callKey struct {
 	since, due int64
 }
 
-// calls groups claims by the calls that they were in. The claims are in the order of their due
-// times.
-func (q *Queue) calls(db *gorm.DB, claims []*Claim) (calls []*call, err error) {
+// calls groups the claims with unknown outcomes by the calls that they were in. The claims are in
+// the order of their due times.
+func (q *Queue) calls(db *gorm.DB, all []*Claim) (calls []*call, err error) {
+	claims := slices.DeleteFunc(slices.Clone(all),
+		func(c *Claim) bool { return c.Closed != "" || c.UnknownSince.IsZero() })
 	stored, err := q.storedCalls(db, idsOf(claims))
 	readable := !CannotStoreCalls(err)
 	if err != nil && readable {
@@ -149,12 +150,13 @@ func (q *Queue) calls(db *gorm.DB, claims []*Claim) (calls []*call, err error) {
 			byKey[key] = &call{}
 			calls = append(calls, byKey[key])
 			for _, id := range decodeIDs(key.ids) {
-				if _, claimed := stored[id]; !claimed {
-					listed[id] = true
-				}
+				listed[id] = true
 			}
 		}
 		byKey[key].claims = append(byKey[key].claims, c)
+	}
+	for _, c := range all { // including a revised record, which has left its call
+		delete(listed, c.ID)
 	}
 	others, err := q.storedCalls(db, slices.Collect(maps.Keys(listed)))
 	for id, ids := range others {
