@@ -168,3 +168,24 @@ func BenchmarkBehindDeadEndpoint(b *testing.B) {
 		}
 	}
 }
+
+// The default timeout is longer than the shortest default backoff.
+func TestProcessAllGetsPastADeadEndpointWithDefaultSettings(t *testing.T) {
+	for _, age := range []string{"0", "1 hour"} { // old messages use an attempt, and are not held
+		t.Run(age, func(t *testing.T) {
+			rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+				e := &twoEndpoints{healthy: make(chan time.Time, 1)}
+				transport, err := webhook.New(webhook.Config{Format: wire.Payload, RoundTripper: e})
+				require.NoError(t, err)
+				p := r.Processor(r.Open(), outbox.ProcessorConfig{
+					Transports: map[string]outbox.Transport{rig.Orders: transport},
+				})
+				r.Enqueue(300, outbox.Message{Recipient: deadURL}) // more than a batch
+				r.Exec("UPDATE outbox SET created_at = created_at - CAST(? AS interval)", age)
+				r.Enqueue(1, outbox.Message{Recipient: healthyURL})
+				s := p.ProcessAll(t.Context())
+				require.Equal(t, 1, s.Sent, "%+v", rig.Counts(s))
+			})
+		})
+	}
+}
