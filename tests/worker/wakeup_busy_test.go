@@ -13,6 +13,7 @@ import (
 // The process is busy all the time, so every look follows a nudge and none a pause. Whether the
 // first one does is up to a select, hence the repeats.
 func TestTheFirstOrderingKeyOfABusyProcessDoesNotWaitForThePoll(t *testing.T) {
+	rig.Long(t, "thousands of transactions")
 	for range 5 {
 		firstKeyOfABusyProcess(t)
 	}
