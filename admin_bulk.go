@@ -116,7 +116,8 @@ type RedriveOptions struct {
 // in which they died.
 //
 // Redrive skips messages that [TopicConfig].Before dropped or [Message].Replace suppressed, unless
-// the filter selects them by Category (suppressed), Code, ID or idempotency key.
+// the filter selects them by Category (suppressed), Code, ID, idempotency key, or a MessageID that
+// no other message shares.
 //
 // If the filter's Statuses include StatusPending, Redrive also retries messages that are in backoff
 // after a failed attempt, for example once the provider has recovered. These keep their attempt
@@ -160,6 +161,10 @@ func (in *installation) redriveSelection(db *gorm.DB, o RedriveOptions) (store.F
 	}
 	if err == nil {
 		err = ownTransactions(db)
+	}
+	if f := o.Filter; err == nil && f.MessageID != "" && !f.namesSuppressed() {
+		named := store.Filter{AnyTenant: true, MessageID: selection.MessageID}
+		selection.Unsuppressed, err = in.several(db, named)
 	}
 	return selection, err
 }
@@ -259,19 +264,13 @@ func (in *installation) sentSelection(db *gorm.DB, o RedriveOptions) (store.Filt
 		err = ownTransactions(db)
 	}
 	if f := o.Filter; err == nil && o.NewRecipient != "" && f.IDs == nil && f.Recipient == "" {
-		err = in.requireOne(db, selection)
+		var shared bool // by messages that may be for different people
+		if shared, err = in.several(db, selection); shared {
+			err = check.Invalid("send again: several messages have this MessageID; " +
+				"with NewRecipient, also filter by IDs or by Recipient")
+		}
 	}
 	return selection, err
-}
-
-// requireOne refuses a MessageID that messages share, because they may be for different people.
-func (in *installation) requireOne(db *gorm.DB, f store.Filter) error {
-	n, err := in.store.Count(db, f, 2)
-	if err == nil && n > 1 {
-		return check.Invalid("send again: several messages have this MessageID; " +
-			"with NewRecipient, also filter by IDs or by Recipient")
-	}
-	return wrap("send again", err)
 }
 
 // Redact erases the content of messages, for example on a data deletion request, and returns the

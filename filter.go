@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
+	"gorm.io/gorm"
 )
 
 // Filter selects the records that match every field that is set. To select all records, set All.
@@ -101,9 +102,20 @@ func (in *installation) selection(f Filter) (store.Filter, error) {
 // [TopicConfig].Before has dropped, unless the filter names their category, their code or an id.
 func (in *installation) failed(f Filter) (store.Filter, error) {
 	selection, err := in.selection(f)
-	selection.Unsuppressed = f.Category == "" && f.Code == "" && f.IDs == nil &&
-		f.MessageID == "" && f.IdempotencyKey == ""
+	selection.Unsuppressed = !f.namesSuppressed() && f.MessageID == ""
 	return selection, err
+}
+
+// namesSuppressed reports whether a suppressed message that f matches is certainly meant. A
+// MessageID alone does not tell, because other messages can share it.
+func (f Filter) namesSuppressed() bool {
+	return f.Category != "" || f.Code != "" || f.IDs != nil || f.IdempotencyKey != ""
+}
+
+// several reports whether f selects more than one record.
+func (in *installation) several(db *gorm.DB, f store.Filter) (bool, error) {
+	n, err := in.store.Count(db, f, 2)
+	return n > 1, wrap("count messages", err)
 }
 
 // selects reports whether a field that selects records is set.
