@@ -44,8 +44,13 @@ type confirmation struct {
 func (h *Handler) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 	return func(r *http.Request) (view, error) {
 		q := r.URL.Query()
+		listed := q.Has("found") && !q.Has("id")
 		selectFound(q)
-		if err := h.authorize(r, on(verb, q)); err != nil {
+		err := h.authorize(r, on(verb, q))
+		if err == nil && listed && verb == Redrive {
+			err = h.unselectSuppressed(r, q)
+		}
+		if err != nil {
 			return view{}, err
 		}
 		now, err := h.options.Plugin.Now(h.db.WithContext(r.Context()))
@@ -101,6 +106,32 @@ func selectFound(q url.Values) {
 	case q.Has("found") && !q.Has("recipient_of"):
 		q["id"] = q["found"]
 	}
+}
+
+// unselectSuppressed removes suppressed messages from the ids that a search has listed. Redrive
+// would send them because they are named, although the user has selected none of them.
+func (h *Handler) unselectSuppressed(r *http.Request, q url.Values) error {
+	f, err := parseFilter(q)
+	if err != nil {
+		return err
+	}
+	f.Category, f.Limit = string(policy.CategorySuppressed), len(f.IDs)
+	db := h.db.WithContext(r.Context())
+	suppressed, err := h.options.Plugin.List(db, outbox.ListOptions{Filter: f})
+	if err != nil || len(suppressed) == 0 {
+		return err
+	}
+	q.Del("id")
+	for _, id := range f.IDs {
+		if !slices.ContainsFunc(suppressed, func(s outbox.Record) bool { return s.ID == id }) {
+			q.Add("id", strconv.FormatInt(id, 10))
+		}
+	}
+	if !q.Has("id") {
+		return refusal{http.StatusBadRequest,
+			"The listed messages were suppressed or replaced. Select those that you want to send."}
+	}
+	return nil
 }
 
 // selectRecipient limits a deletion of content to the recipient of the record that the parameter

@@ -42,7 +42,7 @@ func (t table) Buttons() (buttons []button) {
 		if t.allows(verb) && t.Page.May(verb, t.Query.Get("topic"), t.Query.Get("tenant")) {
 			b := button{Path: string(verb), Text: textOf(verb, t.Query).Name}
 			if s, ok := t.Page.Data.(searched); ok && verb == redact {
-				b.RecipientOf = s.byRecipient()
+				b.RecipientOf = s.byRecipient
 			}
 			buttons = append(buttons, b)
 		}

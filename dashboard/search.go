@@ -16,16 +16,8 @@ type searched struct {
 
 	Text string `json:"-"` // it can be a recipient, so no address contains it
 	Done bool   `json:"-"` // there was a search
-}
 
-// byRecipient returns the id of a record that was found by its recipient, or zero.
-func (s searched) byRecipient() int64 {
-	for _, r := range s.Records {
-		if !named(r, s.Text) {
-			return r.ID
-		}
-	}
-	return 0
+	byRecipient int64 // a record whose recipient is the text, or zero
 }
 
 // searchForm is the page of a search that has not begun.
@@ -57,6 +49,9 @@ func (h *Handler) searchPage(r *http.Request) (view, error) {
 	data := searched{Text: strings.TrimSpace(r.PostForm.Get("text")), Done: true}
 	page := searchView(data)
 	found, err := h.findText(r, data.Text, on(View, r.PostForm))
+	if err == nil {
+		data.byRecipient, err = h.withRecipient(r, found.Records, data.Text)
+	}
 	if err != nil {
 		if page.Status, found.Problem, err = h.problem(r, err); err != nil {
 			return view{}, err
@@ -94,9 +89,36 @@ func (h *Handler) findText(r *http.Request, text string, a Action) (messages, er
 	return page, err
 }
 
-// named reports whether a text is an id or a key of a record, and so not its recipient.
+// withRecipient returns the id of a found record whose recipient is the text, or zero.
+func (h *Handler) withRecipient(
+	r *http.Request, found []outbox.Record, text string,
+) (int64, error) {
+	var keyed []int64 // a key can also be the recipient
+	for _, record := range found {
+		if !named(record, text) {
+			return record.ID, nil
+		}
+		if h.mayReveal(r, record) {
+			keyed = append(keyed, record.ID)
+		}
+	}
+	if len(keyed) == 0 {
+		return 0, nil
+	}
+	same, err := h.options.Plugin.List(h.db.WithContext(r.Context()), outbox.ListOptions{
+		Filter: outbox.Filter{IDs: keyed, Recipient: text, Limit: 1},
+	})
+	if len(same) == 0 {
+		return 0, err
+	}
+	return same[0].ID, err
+}
+
+// named reports whether a text is an id or a key of a record, in any spelling that Search accepts.
 func named(r outbox.Record, text string) bool {
-	return text == strconv.FormatInt(r.ID, 10) || strings.EqualFold(text, r.MessageID) ||
+	id, _ := strconv.ParseInt(text, 10, 64)
+	hyphens := strings.NewReplacer("-", "")
+	return id == r.ID || strings.EqualFold(hyphens.Replace(text), hyphens.Replace(r.MessageID)) ||
 		r.IdempotencyKey != nil && *r.IdempotencyKey == text ||
 		r.OrderingKey != nil && *r.OrderingKey == text
 }

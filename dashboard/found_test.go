@@ -1,0 +1,84 @@
+package dashboard
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/net/html"
+)
+
+func revealAll(*http.Request, outbox.Record) bool { return true }
+
+// actOnFound searches for a text, presses the button for a path without ticking any message, and
+// confirms.
+func actOnFound(t *testing.T, h *Handler, text, path string) {
+	t.Helper()
+	page, err := html.Parse(request(h, http.MethodPost, "/search", url.Values{"text": {text}}).Body)
+	require.NoError(t, err)
+	q := url.Values{}
+	for n := range page.Descendants() {
+		name := attribute(n, "name")
+		pressed := strings.HasSuffix(attribute(n, "formaction"), path[1:])
+		if name == "found" || name != "" && pressed {
+			q.Add(name, attribute(n, "value"))
+		}
+	}
+	w := request(h, http.MethodPost, path, preview(t, h, path, q))
+	require.Equal(t, http.StatusSeeOther, w.Code, w.Body)
+}
+
+// Search accepts these spellings of ids, so they must not be taken for the record's recipient.
+func TestDeletingWhatAnIDFoundSparesOtherMessages(t *testing.T) {
+	const id = "7b1e4a52-3c0d-4f6e-9a18-5d2c8e7f0b34"
+	for _, text := range []string{id, strings.ReplaceAll(id, "-", ""), "1", "0001", "+1"} {
+		t.Run(text, func(t *testing.T) {
+			h, db := open(t, Options{Reveal: revealAll})
+			m := outbox.Message{Topic: "email", Recipient: "ana@example.com", MessageID: id}
+			enqueue(t, db, 1, m)
+			m.MessageID = ""
+			enqueue(t, db, 3, m)
+			actOnFound(t, h, text, "/redact")
+			require.Equal(t, 3, statuses(t, db)[outbox.StatusPending])
+		})
+	}
+}
+
+func TestAMessageIDWithoutHyphensIsFoundWithoutReveal(t *testing.T) {
+	h, db := open(t, Options{})
+	const id = "7b1e4a523c0d4f6e9a185d2c8e7f0b34"
+	enqueue(t, db, 1, outbox.Message{Topic: "email", MessageID: id})
+	form := url.Values{"text": {id}}
+	w := request(h, http.MethodPost, "/search", form, "Accept", "application/json")
+	require.Len(t, decode(t, w)["records"], 1)
+}
+
+func TestDeletingAPersonWhoseAddressIsTheOrderingKey(t *testing.T) {
+	h, db := open(t, Options{Reveal: revealAll})
+	const phone = "+15550100"
+	enqueue(t, db, 120, outbox.Message{Topic: "whatsapp", Recipient: phone, OrderingKey: phone})
+	actOnFound(t, h, phone, "/redact")
+	left, err := outbox.Remaining(db, outbox.Filter{Recipient: phone})
+	require.NoError(t, err)
+	require.Zero(t, left.Total(), pageText(get(t, h, "/operations/1")))
+}
+
+// The user has named a key, and no record. The same key as a filter skips replaced messages.
+func TestARedriveOfWhatWasFoundSkipsReplacedMessages(t *testing.T) {
+	h, db := open(t, Options{})
+	for _, version := range []string{"v1", "v2", "v3"} {
+		enqueue(t, db, 1, outbox.Message{
+			Topic: "prices", OrderingKey: "sku:7", Replace: true, IdempotencyKey: version,
+		})
+	}
+	deliver(t, db, "prices", "", policy.Failure{Category: policy.CategoryNumber})
+	require.EqualValues(t, 1, getJSON(t, h, "/redrive?ordering_key=sku:7")["count"])
+	require.Equal(t, http.StatusBadRequest, request(h, http.MethodGet, "/redrive?found=1&found=2", nil).Code)
+	require.EqualValues(t, 1, getJSON(t, h, "/redrive?found=1&found=2&id=1")["count"], "selected")
+	actOnFound(t, h, "sku:7", "/redrive")
+	require.Equal(t, 1, statuses(t, db)[outbox.StatusPending])
+}
