@@ -291,14 +291,14 @@ func ExampleMessage_messageID() {
 
 // Comment is a comment that its reader is told about.
 type Comment struct {
-	ID           int64
-	Reader, Text string
+	ID                          int64
+	ReaderID, ReaderEmail, Text string
 }
 
 func (c *Comment) AfterCreate(tx *gorm.DB) error {
 	_, err := outbox.Enqueue(tx, outbox.Message{
-		Topic: "email", Type: "digest", Recipient: c.Reader,
-		OrderingKey: "comments:" + c.Reader, Replace: true, Delay: 15 * time.Minute,
+		Topic: "email", Type: "digest", Recipient: c.ReaderEmail,
+		OrderingKey: "comments:" + c.ReaderID, Replace: true, Delay: 15 * time.Minute,
 	})
 	return err
 }
@@ -311,7 +311,7 @@ func ExampleMessage_replace() {
 	check(db.AutoMigrate(&Comment{}))
 
 	for _, text := range []string{"Nice!", "Is it green?", "I'll take two."} {
-		check(db.Create(&Comment{Reader: "ada@example.com", Text: text}).Error)
+		check(db.Create(&Comment{ReaderID: "u7", ReaderEmail: "ada@example.com", Text: text}).Error)
 	}
 	var records []outbox.Record
 	check(db.Order("id").Find(&records).Error)

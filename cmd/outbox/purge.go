@@ -27,7 +27,8 @@ redelivery can take: a message that arrives after its row is deleted is processe
 A dry run stops at 100,000 records or after five seconds. It then says "at least", and
 complete is false in JSON.
 
-If any message selected by --id or --recipient still has its content, the exit code is 4.
+With --id or --recipient and no age, the exit code is 4 if a selected message still has its
+content. Copies made by send-again are not selected by the ID of their original.
 
 JSON: {purged, dry_run, complete}, and with --id or --recipient remaining as for redact.`,
 	example: "outbox purge --older-than 30d --status sent\noutbox purge --id 4711",

@@ -14,8 +14,9 @@ var redactCommand = command{
 	does: "delete the content of messages and keep their records",
 	body: `
 Use it for data deletion requests. It deletes the recipient, payload, headers, error text and
-provider ID, including in copies. The record is kept as evidence, with its IDs, keys and
-times. To delete the records too, use "outbox purge".
+provider ID, including in copies, except that --recipient misses a copy for another address.
+The record is kept as evidence, with its IDs, keys and times. To delete the records too, use
+"outbox purge".
 
 Pending, rejected and failed messages are cancelled, because there is nothing left to send.
 Those with an idempotency key are marked suppressed instead, which keeps the key reserved.
@@ -64,7 +65,7 @@ func (c *call) reportDeletion(db *gorm.DB, f outbox.Filter, t tally) error {
 	case err != nil:
 		t.err = fmt.Errorf("cannot tell whether messages remain: %w", err)
 	case t.dryRun && left.Total() > t.count:
-		c.note("%d more would remain because they are not finished", left.Total()-t.count)
+		c.note("%d more would remain because they are unfinished or copies", left.Total()-t.count)
 	case t.count+left.Total() == 0:
 		c.note("no matching message still has content")
 	}
