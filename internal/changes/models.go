@@ -10,7 +10,7 @@ import (
 	"gorm.io/gorm/utils"
 )
 
-const errUnreadable = Refusal("a changed row cannot be read as the model; pass the model with " +
+const errUnreadable = Refusal("a changed row cannot be read as the model; pass one model with " +
 	"its key" + orSkipHooks)
 
 // inspect notes what the application has passed.
@@ -85,7 +85,8 @@ func (s *statement) decode(found *table) ([]decoded, error) {
 	defer rows.Close()
 	all := reflect.New(reflect.SliceOf(s.stmt.Schema.ModelType))
 	if rows.Next() {
-		if err := s.session().ScanRows(rows, all.Interface()); err != nil {
+		db := s.db.Session(&gorm.Session{NewDB: true})
+		if err := db.ScanRows(rows, all.Interface()); err != nil {
 			return nil, fmt.Errorf("%w: %w", errUnreadable, err)
 		}
 	}
@@ -99,18 +100,15 @@ func (s *statement) decode(found *table) ([]decoded, error) {
 
 // addRow notes a change of a row. The receiver is the application's model if that has the key of
 // the row, and otherwise the row itself.
-func (s *statement) addRow(row decoded, model reflect.Value, op Op) error {
+func (s *statement) addRow(row decoded, model reflect.Value, op Op) {
 	if s.hasKey(model, row.key) {
 		s.add(model, op)
-		return nil
+		return
 	}
-	if hook, ok := row.model.Addr().Interface().(callbacks.AfterFindInterface); ok {
-		if err := hook.AfterFind(s.session()); err != nil {
-			return fmt.Errorf("%w: AfterFind: %w", errUnreadable, err)
-		}
+	if _, ok := row.model.Addr().Interface().(callbacks.AfterFindInterface); ok {
+		s.loaded = append(s.loaded, row.model)
 	}
 	s.add(row.model, op)
-	return nil
 }
 
 // hasKey reports whether there is a model and it has this key. GORM may have given it another.
@@ -120,14 +118,4 @@ func (s *statement) hasKey(model reflect.Value, key string) bool {
 	}
 	own, _ := identity(s.stmt, model)
 	return own == key
-}
-
-// session returns a handle like that of a hook, but without the SQL and the clauses of the write.
-// A hook that queries through WithContext would otherwise run the write again.
-func (s *statement) session() *gorm.DB {
-	h := s.db.Session(&gorm.Session{NewDB: true, Context: s.db.Statement.Context})
-	h.Statement.SQL.Reset()
-	h.Statement.Vars = nil
-	clear(h.Statement.Clauses)
-	return h
 }

@@ -253,5 +253,6 @@ func (b *batch) noteFound(where clause.Expression, model reflect.Value, op Op) e
 	if err != nil {
 		return err
 	}
-	return b.addRow(rows[0], model, op)
+	b.addRow(rows[0], model, op)
+	return nil
 }

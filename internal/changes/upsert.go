@@ -199,9 +199,7 @@ func (s *statement) noteInserted(up upsert, found, marks *table) error {
 		if op == Update && len(s.set) == 0 {
 			continue
 		}
-		if err := s.addRow(row, model, op); err != nil {
-			return err
-		}
+		s.addRow(row, model, op)
 	}
 	return nil
 }

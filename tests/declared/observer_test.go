@@ -41,7 +41,7 @@ func TestUnreadableRowsAreRefusedWithTheWayOut(t *testing.T) {
 		for _, id := range []int64{1, 2} {
 			err := db.Delete(&card{}, id).Error
 			require.ErrorIs(t, err, outbox.ErrInvalid)
-			require.ErrorContains(t, err, "pass the model with its key")
+			require.ErrorContains(t, err, "pass one model with its key")
 			require.NoError(t, db.Delete(&card{ID: id}).Error)
 		}
 		require.Equal(t, []string{"delete cards 1 --", "delete cards 2 --"}, rig.TypesOf(rig.Records(t, db)))
