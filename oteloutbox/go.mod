@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/oteloutbox
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261226083002-c28d49e78f20
+	github.com/gorm-outbox/outbox v0.0.0-20261226105858-87b0f5abf7bb
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/metric v1.46.0
 	go.opentelemetry.io/otel/trace v1.46.0
