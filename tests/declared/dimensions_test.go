@@ -81,7 +81,17 @@ func (d draw) generic(result clause.Expression) gorm.ChainInterface[gadget] {
 
 var combined = []kind{
 	{"create with options", func(d draw) (*gorm.DB, any) { g := d.whole(); return d.chain().Create(&g), &g }},
-	{"save with options", func(d draw) (*gorm.DB, any) { g := d.whole(); return d.chain().Save(&g), &g }},
+	{"save with options", func(d draw) (*gorm.DB, any) {
+		g := d.whole()
+		id := g.ID
+		result := d.chain().Save(&g)
+		if id != 0 && g.ID != id { // GORM has saved the associations again, with the new key
+			for _, table := range []string{"makers", "parts", "labels"} {
+				d.named[table] = 2
+			}
+		}
+		return result, &g
+	}},
 	{"save with selected columns and a condition", func(d draw) (*gorm.DB, any) {
 		g := d.gadget()
 		return d.where(pick(d, options[:3]...)(d, d.db)).Save(&g), &g
