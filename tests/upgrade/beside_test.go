@@ -166,9 +166,7 @@ func buildEarlier(t *testing.T, commit string) (program string) {
 	archive := filepath.Join(dir, "outbox.tar")
 	require.NoError(t, run("git", append(git, "archive", "--output", archive, commit)...))
 	require.NoError(t, run("tar", "-xf", archive, "-C", dir))
-	if commit == "e405c32" {
-		fixLostWakeUp(t, filepath.Join(dir, "claimer.go"))
-	}
+	fixStall(t, commit, dir)
 	for from, to := range map[string]string{
 		"../../go.mod": "go.mod", "../go.mod": "tests.mod", "../go.sum": "tests.sum",
 	} {
@@ -184,13 +182,25 @@ func buildEarlier(t *testing.T, commit string) (program string) {
 	return program
 }
 
-// fixLostWakeUp corrects a fault that only e405c32 has, and changes none of its statements. When a
-// claim finds nothing, its capacity is returned without a signal, and Run can wait for it forever.
-func fixLostWakeUp(t *testing.T, path string) {
+// stalls are faults with which an earlier worker can stop delivering altogether. Their
+// fixes change none of its statements.
+var stalls = map[string]struct{ file, old, fixed string }{
+	// A claim that finds nothing returns its capacity without a signal, and Run waits forever.
+	"e405c32": {"claimer.go", "c.booked.Add(-int64(booked))\n", "c.booked.Add(-int64(booked))\ntell(c.moved)\n"},
+	// After a slow statement, as on a busy machine, messages with ordering keys can starve.
+	"4f0f208": {"internal/worker/claimer.go", "slowLook = 50 * time.Millisecond", "slowLook = time.Hour"},
+}
+
+// fixStall corrects the source of a commit in dir, if it is among the stalls.
+func fixStall(t *testing.T, commit, dir string) {
+	stall, known := stalls[commit]
+	if !known {
+		return
+	}
+	path := filepath.Join(dir, stall.file)
 	source, err := os.ReadFile(path)
 	require.NoError(t, err)
-	const line = "c.booked.Add(-int64(booked))\n"
-	require.Contains(t, string(source), line)
-	fixed := strings.Replace(string(source), line, line+"tell(c.moved)\n", 1)
+	require.Contains(t, string(source), stall.old)
+	fixed := strings.Replace(string(source), stall.old, stall.fixed, 1)
 	require.NoError(t, os.WriteFile(path, []byte(fixed), 0o600))
 }
