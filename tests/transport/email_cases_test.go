@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -143,6 +144,23 @@ func deliverMails(r *rig.Rig, transport outbox.Transport) outbox.Summary {
 	}).ProcessOnce(context.Background()))
 }
 
+// together lets n attempts begin before any of them goes on. A throttling response holds the topic,
+// and the processor would otherwise release the messages that it has not begun.
+func together(n int64, transport outbox.Transport) outbox.Transport {
+	var begun atomic.Int64
+	all := make(chan struct{})
+	return outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+		if begun.Add(1) == n {
+			close(all)
+		}
+		select {
+		case <-all:
+		case <-ctx.Done():
+		}
+		return transport.Send(ctx, d)
+	})
+}
+
 // The provider refuses the account, or its quota is used up, for an hour. Every message waits, none
 // is rejected, and all are sent afterwards.
 func TestC113_FaultsOfTheAccountEndNoMessage(t *testing.T) {
@@ -166,7 +184,7 @@ func TestC113_FaultsOfTheAccountEndNoMessage(t *testing.T) {
 			transport := double.transport(t)
 			r.Enqueue(n, outbox.Message{Topic: mails, Type: "welcome", Recipient: "ana@example.test", Payload: 1})
 			double.set(c.command, c.reply)
-			require.Equal(t, outbox.Summary{Claimed: n, Retried: n}, deliverMails(r, transport))
+			require.Equal(t, outbox.Summary{Claimed: n, Retried: n}, deliverMails(r, together(n, transport)))
 			for _, record := range r.Records() {
 				require.Equal(t, string(c.category), *record.LastErrorCategory)
 				require.Equal(t, outbox.StatusPending, record.Status)
