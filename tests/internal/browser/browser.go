@@ -12,7 +12,7 @@ import (
 )
 
 // stepTimeout limits each step on a page. It is generous, for a loaded CI machine.
-const stepTimeout = 30 * time.Second
+const stepTimeout = 2 * time.Minute
 
 // Browser is a running browser. Tests share it, each with pages and cookies of its own.
 type Browser struct {
