@@ -2,9 +2,7 @@ package outbox
 
 import (
 	"cmp"
-	"net/mail"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -31,11 +29,17 @@ type PurgeOptions struct {
 
 // Purge deletes records that finished before a given time and returns the number deleted. Their
 // idempotency keys can then be reused. Messages that block their ordering key are kept.
-// Filter.Recipient matches as it does for [Redact].
+// Filter.Recipient selects the same records as for [Redact]. A filter by ID or idempotency key does
+// not select the copies that [SendAgain] made.
 //
-// Purge runs its own short transactions, sleeping between them to leave capacity for processors. It
-// stops when db's context is done. Records deleted by then stay deleted and are included in the
-// count. The interrupted statement is not counted, although the database may still complete it.
+// Unless the filter sets IDs or IdempotencyKey, Purge scans the records that are old enough, and
+// for a MessageID or a Recipient the whole table.
+//
+// Purge runs its own short transactions, sleeping between them to leave capacity for processors.
+// When db's context is done, it gives the current transaction five seconds to finish, and returns
+// the number deleted so far with the context's error. If that time runs out or the connection is
+// lost, the last transaction may have committed without being counted. Purge waits for locked
+// records, and may give up with an error as [CancelAll] does.
 func Purge(db *gorm.DB, o PurgeOptions) (int64, error) {
 	return Plugin{}.Purge(db, o)
 }
@@ -53,6 +57,9 @@ func (in *installation) purge(db *gorm.DB, o PurgeOptions) (int64, error) {
 	selection, err := in.purgeSelection(db, &o)
 	if err != nil {
 		return 0, err
+	}
+	if selection, err = in.store.ResolveMessageID(db, selection); err != nil {
+		return 0, wrap("purge", err)
 	}
 	cutoff := o.Before
 	if cutoff.IsZero() {
@@ -116,15 +123,20 @@ type RedriveOptions struct {
 // in which they died.
 //
 // Redrive skips messages that [TopicConfig].Before dropped or [Message].Replace suppressed, unless
-// the filter selects them by Category (suppressed), Code, ID, idempotency key, or a MessageID that
-// no other message shares.
+// the filter selects them by Code or ID, by an idempotency key that selects no other message, or by
+// a MessageID that no other message shares. Without a Code or ID, the Category suppressed selects
+// the dropped messages but never the replaced ones.
 //
 // If the filter's Statuses include StatusPending, Redrive also retries messages that are in backoff
 // after a failed attempt, for example once the provider has recovered. These keep their attempt
 // counts and are due immediately or at o.Rate per second, in enqueue order. Redrive changes no
 // other records, even if the filter matches them. If two calls overlap, each record is redriven
 // only once. Redrive runs its own short transactions and stops when db's context is done. An
-// interrupted call counts records as [Purge] does.
+// interrupted call counts records as [Purge] does. It waits for locked records, and may give up
+// with an error as [CancelAll] does.
+//
+// Unless the filter sets IDs or IdempotencyKey, Redrive scans the records that finished unsent, for
+// StatusPending the unfinished ones, and for a MessageID the whole table.
 func Redrive(db *gorm.DB, o RedriveOptions) (int64, error) { return Plugin{}.Redrive(db, o) }
 
 // Redrive is like the package-level [Redrive] but uses the plugin's table.
@@ -162,9 +174,19 @@ func (in *installation) redriveSelection(db *gorm.DB, o RedriveOptions) (store.F
 	if err == nil {
 		err = ownTransactions(db)
 	}
-	if f := o.Filter; err == nil && f.MessageID != "" && !f.namesSuppressed() {
-		named := store.Filter{AnyTenant: true, MessageID: selection.MessageID}
+	if err != nil {
+		return selection, err
+	}
+	selection, err = in.store.ResolveMessageID(db, selection)
+	switch f := o.Filter; {
+	case err != nil || f.namesSuppressed():
+		return selection, wrap("redrive", err)
+	case f.IdempotencyKey != "":
+		named := selection
+		named.Statuses = nil
 		selection.Unsuppressed, err = in.several(db, named)
+	case f.MessageID != "":
+		selection.Unsuppressed = len(selection.IDs) > 1
 	}
 	return selection, err
 }
@@ -179,9 +201,17 @@ type CancelOptions struct {
 	Progress func(done int64)
 }
 
-// CancelAll cancels the same messages as [Cancel] but runs its own short transactions, so it can
-// cancel many messages while workers are running. It ignores messages enqueued after it starts, and
-// stops when db's context is done. An interrupted call counts messages as [Purge] does.
+// CancelAll is like [Cancel] but runs its own short transactions, so it can cancel many messages
+// while workers are running. It ignores messages enqueued after it starts, and stops when db's
+// context is done. An interrupted call counts messages as [Purge] does. It scans the same records
+// as Cancel.
+//
+// CancelAll also selects messages that are in flight, and DryRun counts them. It cancels them if
+// their worker hands them back or their lease has expired, and waits for them and for locked
+// records. If none of these finishes or becomes free for five seconds, it returns the number
+// cancelled with an error that says how many remain. Call it again, after [ReleaseLeases] if a
+// worker has crashed. Without an error, no selected message is left to be sent, unless the filter's
+// Limit was reached.
 func CancelAll(db *gorm.DB, o CancelOptions) (int64, error) { return Plugin{}.CancelAll(db, o) }
 
 // CancelAll is like the package-level [CancelAll] but uses the plugin's table.
@@ -215,6 +245,9 @@ func (p Plugin) CancelAll(db *gorm.DB, o CancelOptions) (int64, error) {
 // [Redact]. It also skips copies and messages that already have a copy, so it is safe to rerun
 // after an interruption. To resend a copy, select it by IDs or MessageID. Filter.All is not
 // allowed. SendAgain runs its own short transactions and counts records as [Purge] does.
+//
+// Unless the filter sets IDs or IdempotencyKey, SendAgain first scans the table, or the part that
+// EnqueuedFrom and EnqueuedTo select.
 func SendAgain(db *gorm.DB, o RedriveOptions) (int64, error) { return Plugin{}.SendAgain(db, o) }
 
 // SendAgain is like the package-level [SendAgain] but uses the plugin's table.
@@ -271,121 +304,4 @@ func (in *installation) sentSelection(db *gorm.DB, o RedriveOptions) (store.Filt
 		}
 	}
 	return selection, err
-}
-
-// Redact erases the content of messages, for example on a data deletion request, and returns the
-// number redacted. It deletes the recipient, payload, headers, error text and provider ID, and sets
-// RedactedAt. The record remains as evidence that the message existed, with its IDs, keys, times
-// and attempts. To delete the records too, use [Purge].
-//
-// If Filter.Recipient is an email address, it matches case-insensitively and ignores display names.
-// A filter by ID or idempotency key also matches copies made by [SendAgain]. Filter.All is not
-// allowed.
-//
-// A message without content cannot be sent, so Redact cancels pending, rejected and failed
-// messages. Because cancelling would free the idempotency key, a message that has one is instead
-// marked rejected, with the category suppressed and the code redacted.
-//
-// Redact waits for records locked by other transactions. It skips messages that are in flight:
-// check with [Remaining], and call Redact again when they have finished.
-//
-// Redact runs its own short transactions and counts records as [Purge] does. The old content
-// remains in the database's files until it reclaims the space, and in archives and backups.
-func Redact(db *gorm.DB, o CancelOptions) (int64, error) { return Plugin{}.Redact(db, o) }
-
-// Redact is like the package-level [Redact] but uses the plugin's table.
-func (p Plugin) Redact(db *gorm.DB, o CancelOptions) (int64, error) {
-	in, err := p.find(db)
-	if err != nil {
-		return 0, err
-	}
-	if o.Filter.All {
-		return 0, check.Invalid("redact: All would erase every message; use a narrower filter")
-	}
-	ended := func(s Status) bool { return s != StatusProcessing }
-	if err := o.Filter.onlyStatuses("Redact applies to records that are not in flight",
-		ended); err != nil {
-		return 0, err
-	}
-	selection, err := in.personal(o.Filter)
-	if err == nil {
-		err = ownTransactions(db)
-	}
-	if err != nil {
-		return 0, err
-	}
-	n, err := in.store.Redact(db, selection, store.Bulk{
-		Limit: o.Filter.Limit, DryRun: o.DryRun, Progress: o.Progress,
-	})
-	return n, wrap("redact", err)
-}
-
-// personal is like selection, for functions that delete a person's data.
-func (in *installation) personal(f Filter) (store.Filter, error) {
-	selection, err := in.selection(f)
-	selection.Mailbox = mailbox(f.Recipient)
-	return selection, err
-}
-
-// mailbox returns the e-mail address in a recipient, or an empty string.
-func mailbox(recipient string) string {
-	address, err := mail.ParseAddress(recipient)
-	if err != nil {
-		return ""
-	}
-	return address.Address
-}
-
-// Remainder counts messages that still have their content, by reason. JSON field names are lower
-// case.
-type Remainder struct {
-	// Sending counts messages that a worker has claimed. Neither Redact nor Purge changes them.
-	Sending int64 `json:"sending"`
-	// Pending counts pending messages, which Purge never deletes.
-	Pending int64 `json:"pending"`
-	// Ended counts finished messages. Purge skips those that are locked or block an ordering key.
-	Ended int64 `json:"ended"`
-}
-
-// Total returns the total number of remaining messages.
-func (r Remainder) Total() int64 { return r.Sending + r.Pending + r.Ended }
-
-// Remaining counts the messages that match f, as in [Redact], and still have their content. After
-// Redact or [Purge], a Total of zero means that the deletion is complete. f.Limit is ignored. An
-// invalid filter causes an [ErrInvalid].
-func Remaining(db *gorm.DB, f Filter) (Remainder, error) { return Plugin{}.Remaining(db, f) }
-
-// Remaining is like the package-level [Remaining] but uses the plugin's table.
-func (p Plugin) Remaining(db *gorm.DB, f Filter) (r Remainder, err error) {
-	in, err := p.find(db)
-	if err != nil {
-		return r, err
-	}
-	selection, err := in.personal(f)
-	if err != nil {
-		return r, err
-	}
-	counts, err := in.store.Remaining(db, selection)
-	for status, n := range counts {
-		switch status {
-		case StatusProcessing:
-			r.Sending += n
-		case StatusPending:
-			r.Pending += n
-		default:
-			r.Ended += n
-		}
-	}
-	return r, wrap("count remaining", err)
-}
-
-// Masked returns a copy of the record for viewers who may not see recipients. It replaces an
-// ExternalID known to contain the recipient with "(hidden)"; WhatsApp encodes the phone number in
-// its IDs. Other fields are unchanged, so load the record without Reveal.
-func (r Record) Masked() Record {
-	if r.ExternalID != nil && strings.HasPrefix(*r.ExternalID, "wamid.") {
-		masked := hidden
-		r.ExternalID = &masked
-	}
-	return r
 }

@@ -33,10 +33,11 @@ type ListOptions struct {
 // To get the next page, set After to the last record of the current page. Concurrent changes do not
 // cause other records to be skipped or repeated, even if that last record is changed or deleted.
 //
-// List is fast on a table of any size if the filter uses one of the first two groups of Statuses,
-// sets IDs or IdempotencyKey, or selects sent records by time. Otherwise it scans backward from the
-// newest record, which is slow when few records match. IDFrom bounds the scan. To find a MessageID
-// in a large table, use [Search].
+// List is fast on a table of any size if the filter sets IDs or IdempotencyKey, or selects sent
+// records by time. Otherwise it scans until the page is full, which is slow when few records match:
+// the unfinished records for the first group of Statuses, those that finished unsent for the
+// second, and else the whole table, down to IDFrom. For the first group, it may also sort all
+// unfinished records that have an ordering key. To limit the time, use [Search].
 func List(db *gorm.DB, o ListOptions) ([]Record, error) {
 	return Plugin{}.List(db, o)
 }
@@ -68,7 +69,8 @@ func (p Plugin) Get(db *gorm.DB, id int64, o GetOptions) (Record, error) {
 }
 
 // Count returns the number of records that match f, up to f.Limit, for example to preview a
-// [Redrive] or [Cancel]. It reads every record that it counts.
+// [Redrive] or [Cancel]. Unless f sets IDs or IdempotencyKey, it scans the same records as [List],
+// until it reaches f.Limit.
 func Count(db *gorm.DB, f Filter) (int64, error) { return Plugin{}.Count(db, f) }
 
 // Count is like the package-level [Count] but uses the plugin's table.
@@ -104,7 +106,9 @@ func (in *installation) list(db *gorm.DB, o ListOptions) ([]Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	records, err := store.List[Record](in.store, db, selection, after, o.Filter.Limit, o.Reveal)
+	records, _, err := store.List[Record](
+		in.store, db, selection, after, o.Filter.Limit, o.Reveal, 0,
+	)
 	return records, wrap("list", err)
 }
 
@@ -144,8 +148,8 @@ type SearchOptions struct {
 	// Recipients also matches Text against recipients. Recipients are personal data, so set it only
 	// for users who may see them.
 	//
-	// An email address matches case-insensitively and ignores display names, as it does for
-	// [Redact]. No index supports that. Filter.Recipient matches exactly and can use one.
+	// An email address or a phone number matches in any spelling, as it does for [Redact]. No index
+	// supports that. Filter.Recipient matches exactly and can use one.
 	Recipients bool
 	// Filter selects the records. Its Limit is the page size, from 1 to 1000, and defaults to 50.
 	Filter Filter
@@ -168,14 +172,14 @@ type SearchResult struct {
 // searchFor is how long a search reads the table before it returns what it has found.
 const searchFor = 500 * time.Millisecond
 
-// Search is like [List] but returns within about a second on a table of any size. If no index
-// applies, it scans backward from the newest record and stops after half a second with whatever it
-// has found. The result says how far it got and how to continue. A search for a message ID also
-// uses the time in the ID, so it can return an old record that a later page has again.
+// Search is like [List] but stops scanning after half a second, and returns what it has found. The
+// result says how far it got and how to continue. Only a scan of unfinished records, for Statuses
+// that are all pending or processing, runs to its end. A search for a message ID also uses the time
+// in the ID, so it can return an old record that a later page has again.
 //
 // With an index on (recipient, id) or (ordering_key, id), it finds all matches in one call. The
 // outbox creates neither, because every index slows down every message. The first does not help if
-// Text is an email address; use Filter.Recipient then.
+// Text is an email address or a phone number; use Filter.Recipient then.
 func Search(db *gorm.DB, o SearchOptions) (SearchResult, error) { return Plugin{}.Search(db, o) }
 
 // Search is like the package-level [Search] but uses the plugin's table.
@@ -209,7 +213,9 @@ func (in *installation) search(
 	selection.Named = text
 	selection.NamedMessage = messageID(text)
 	selection.NamedRecipient = o.Recipients
-	selection.NamedMailbox = mailbox(text)
+	if o.Recipients {
+		selection.Address = spellingsOf(text)
+	}
 	if selection.Indexed() {
 		return in.searchIndex(db, o, selection)
 	}
@@ -242,11 +248,14 @@ func (in *installation) searchIndex(
 	if err != nil {
 		return found, err
 	}
-	found.Records, err = store.List[Record](
-		in.store, db, selection, after, o.Filter.Limit, o.Reveal,
+	records, stopped, err := store.List[Record](
+		in.store, db, selection, after, o.Filter.Limit, o.Reveal, searchFor,
 	)
-	if n := len(found.Records); n == o.Filter.Limit {
-		found.Next = found.Records[n-1]
+	found.Records = records
+	if n := len(records); n == o.Filter.Limit {
+		found.Next = records[n-1]
+	} else if stopped.ID != 0 {
+		found.Next, found.Since = Record{ID: stopped.ID, DeadAt: &stopped.DeadAt}, stopped.DeadAt
 	}
 	return found, wrap("search", err)
 }

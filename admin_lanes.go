@@ -30,11 +30,13 @@ type PauseOptions struct {
 // Pause stops delivery on a lane in all processes. No attempt starts more than one PollInterval
 // after Pause returns. Attempts already in flight finish normally.
 //
-// Waiting messages keep their position, attempts and due time, and can still be cancelled. A
+// Waiting messages keep their position and attempts, and can still be cancelled. While a tenant or
+// a type is paused, processors postpone the DueAt of its messages; see [Record].DueBeforeHold. A
 // message whose ExpiresAt passes during the pause is not sent; it expires when the pause ends.
 //
-// Pausing a lane again replaces the earlier pause. Pause returns [ErrNotInstalled] if db has no
-// outbox, and [ErrInvalid] if an argument is invalid.
+// Pausing a lane again replaces the earlier pause. For a tenant or a type, Pause therefore scans
+// the same records as Resume. It returns [ErrNotInstalled] if db has no outbox, and [ErrInvalid] if
+// an argument is invalid.
 func Pause(db *gorm.DB, lane Lane, o PauseOptions) error { return Plugin{}.Pause(db, lane, o) }
 
 // Pause is like the package-level [Pause] but uses the plugin's table.
@@ -88,9 +90,10 @@ func (o PauseOptions) validate() (found check.Problems) {
 // The few messages that the provider itself turned away keep their due times, so they wait as long
 // as it asked.
 //
-// Resuming a tenant makes its waiting messages due again in short transactions, waiting for any
-// that another transaction has locked. If Resume returns an error, the lane may already be resumed;
-// call Resume again for the remaining messages.
+// Resuming a tenant or a type scans the topic's unfinished records, and makes the lane's waiting
+// messages due again in short transactions, waiting for any that another transaction has locked. If
+// Resume returns an error, the lane may already be resumed; call Resume again for the remaining
+// messages.
 func Resume(db *gorm.DB, lane Lane) (bool, error) { return Plugin{}.Resume(db, lane) }
 
 // Resume is like the package-level [Resume] but uses the plugin's table.
@@ -171,7 +174,8 @@ type TenantRate struct {
 // SetRate limits how fast one tenant's deliveries on a topic start across all processes, for
 // example when the tenant is flooding the topic. The limit applies from the next claim until
 // SetRate is called with a PerSecond of zero. It overrides a per-tenant [policy.Rate] and applies
-// in addition to a topic-wide one.
+// in addition to a topic-wide one. SetRate scans the topic's unfinished records for those that
+// wait for the tenant's turn.
 func SetRate(db *gorm.DB, r TenantRate) error { return Plugin{}.SetRate(db, r) }
 
 // SetRate is like the package-level [SetRate] but uses the plugin's table.

@@ -19,7 +19,7 @@ type OperationState string
 const (
 	OperationRunning  OperationState = "running"
 	OperationFinished OperationState = "finished"
-	OperationStopped  OperationState = "stopped" // stopped on request; changes so far remain
+	OperationStopped  OperationState = "stopped" // on request, or messages were left; see CancelAll
 	OperationFailed   OperationState = "failed"  // returned an error; changes so far remain
 	OperationLost     OperationState = "lost"    // its process crashed or lost the database
 )
@@ -44,7 +44,8 @@ type Operation struct {
 	// Rate is the number of messages that become due per second. Zero means all at once.
 	Rate float64 `json:"rate"`
 
-	// Done is the number of messages processed so far.
+	// Done is the number of messages changed so far. It is exact if State is finished or stopped,
+	// and a lower bound otherwise.
 	Done int64 `json:"done"`
 	// State is running until the operation ends.
 	State OperationState `json:"state"`
@@ -76,13 +77,14 @@ const (
 	// operationLost is how long an operation must be silent to count as lost.
 	operationLost = 30 * time.Second
 
-	hidden  = "(hidden)"
+	// keptIDs is how many IDs of its filter an operation stores.
 	keptIDs = 1000
 )
 
 // BeginOperation records the start of an operation and returns it with its ID set. Pass the result
 // to [RunOperation]. For an instant action such as a pause, set State to OperationFinished instead.
-// The last 1000 operations are kept.
+// The last 1000 operations are kept. The record is written even if db's context is done, within
+// five seconds, because an instant action has already taken effect.
 func BeginOperation(db *gorm.DB, o Operation) (Operation, error) {
 	return Plugin{}.BeginOperation(db, o)
 }

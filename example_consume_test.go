@@ -126,14 +126,26 @@ func reserve(tx *gorm.DB, placed OrderPlacedV1, _ outbox.Delivery) error {
 	return tx.Create(&Reservation{OrderID: placed.OrderID}).Error
 }
 
-// The consumer reserves the goods once, even though the broker delivers the message twice.
+func otherTypes(_ context.Context, d outbox.Delivery) (string, error) {
+	if d.Type == OrderPaid.Type { // this service does not need it
+		return "", nil
+	}
+	return "", &policy.Failure{Code: "no_handler"} // retried until a newer replica handles it
+}
+
+// The consumer reserves the goods once, even though the broker delivers the message twice. It skips
+// a type that it does not need, and asks the broker to keep one that it does not know.
 func ExampleMessageType_Consume() {
 	db, closeShop := openShop()
 	defer closeShop()
 	_ = db.Use(outbox.Plugin{})
 	_ = db.AutoMigrate(&Reservation{})
 
-	handler, _ := outbox.Mux(OrderPlaced.Consume(db, "warehouse", reserve))
+	handler, err := outbox.Mux(
+		OrderPlaced.Consume(db, "warehouse", reserve),
+		outbox.Fallback(outbox.TransportFunc(otherTypes)),
+	)
+	check(err)
 	message := outbox.Delivery{
 		Topic: "orders", Type: "order_placed.v1", MessageID: "0190b5a4-7c1e-7d2a-8b00-1f2e3d4c5b6a",
 		Payload: []byte(`{"order_id": 7}`),
@@ -145,10 +157,17 @@ func ExampleMessageType_Consume() {
 	var reserved int64
 	db.Model(&Reservation{}).Count(&reserved)
 	fmt.Println("reservations:", reserved)
+
+	for _, message.Type = range []string{"order_paid.v1", "order_placed.v2"} {
+		_, err := handler.Send(context.Background(), message)
+		fmt.Println(message.Type, policy.Classify(err))
+	}
 	// Output:
 	// error: <nil>
 	// error: <nil>
 	// reservations: 1
+	// order_paid.v1 ok
+	// order_placed.v2 transient
 }
 
 func ExampleConsumeOnce() {

@@ -93,7 +93,7 @@ func ExampleCancel() {
 func enqueueReport(db *gorm.DB, monday time.Time) error {
 	return db.Transaction(func(tx *gorm.DB) error {
 		_, err := outbox.Enqueue(tx, outbox.Message{
-			Topic: "email", Type: "weekly_report",
+			Topic: "email", Type: "weekly_report", Recipient: "team@example.com",
 			IdempotencyKey: "weekly_report:" + monday.Format(time.DateOnly),
 		})
 		return err
@@ -121,21 +121,18 @@ type Booking struct {
 }
 
 // createBooking handles a request that the client may retry with the same ID. It enqueues first, so
-// the idempotency key detects a retry and blocks it until the original request finishes. READ
+// the idempotency key blocks a concurrent retry until the original request finishes. READ
 // COMMITTED ensures that the retry then sees the original booking on every database.
 func createBooking(db *gorm.DB, b Booking) (result Booking, err error) {
 	err = db.Transaction(func(tx *gorm.DB) error {
-		receipt, err := outbox.Enqueue(tx, outbox.Message{
+		_, err := outbox.Enqueue(tx, outbox.Message{
 			Topic: "email", Type: "booking_confirmation", IdempotencyKey: "booking:" + b.ID, Payload: b,
 		})
 		if err != nil {
 			return err
 		}
-		if !receipt.New { // return the original response
-			return tx.Take(&result, "id = ?", b.ID).Error
-		}
-		result = b
-		return tx.Create(&result).Error
+		// A repeated request gets the original booking.
+		return tx.Attrs(b).FirstOrCreate(&result, Booking{ID: b.ID}).Error
 	}, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	return result, err
 }
@@ -194,29 +191,68 @@ func ExampleMessage_orderingKey() {
 // Account enqueues a message in a hook. The payload has only what the message needs.
 type Account struct {
 	ID           int64
-	Email        string
+	Email        string `gorm:"unique"`
 	PasswordHash string
+	isNew        bool // GORM does not store unexported fields
+}
+
+func (a *Account) BeforeCreate(*gorm.DB) error {
+	a.isNew = a.ID == 0
+	return nil
 }
 
 func (a *Account) AfterCreate(tx *gorm.DB) error {
+	if !a.isNew { // GORM is saving an existing account as an association
+		return nil
+	}
 	_, err := outbox.Enqueue(tx, outbox.Message{
 		Topic: "email", Type: "welcome", Recipient: a.Email, Payload: map[string]any{"id": a.ID},
+		IdempotencyKey: fmt.Sprintf("welcome:%d", a.ID),
 	})
 	return err
 }
 
-// A model hook runs in the same transaction that writes the model.
+// Purchase belongs to an account, which GORM saves with it.
+type Purchase struct {
+	ID, AccountID int64
+	Account       *Account
+	Paid          bool
+}
+
+// A model hook runs in the same transaction that writes the model. GORM also runs the create hooks
+// of every association that it saves, so a hook has to check that its row is new.
 func ExampleEnqueue_hook() {
 	db, closeShop := openShop()
 	defer closeShop()
-	_ = db.Use(outbox.Plugin{})
-	_ = db.AutoMigrate(&Account{})
+	check(db.Use(outbox.Plugin{DeleteSent: true})) // no record of a sent message prevents another
+	check(db.AutoMigrate(&Account{}, &Purchase{}))
+	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"email": outbox.TransportFunc(
+			func(_ context.Context, d outbox.Delivery) (string, error) {
+				fmt.Println(d.Type, d.Recipient)
+				return "", nil
+			},
+		)},
+	})
+	check(err)
 
-	_ = db.Create(&Account{Email: "ana@example.com"})
+	ana := &Account{Email: "ana@example.com"}
+	check(db.Create(ana).Error)
+	processor.ProcessOnce(context.Background())
 
-	records, _ := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
-	fmt.Println(records[0].Type, records[0].Recipient, records[0].Payload)
-	// Output: welcome ana@example.com {"id":1}
+	// Each of these writes runs the hooks of the account again.
+	check(db.Create(&Purchase{Account: ana}).Error)
+	var purchase Purchase
+	check(db.Preload("Account").First(&purchase).Error)
+	check(db.Model(&purchase).Update("paid", true).Error)
+
+	// This one creates an account, and runs its hooks twice.
+	bo := &Account{Email: "bo@example.com"}
+	check(db.Create([]Purchase{{Account: bo}, {Account: bo}}).Error)
+	processor.ProcessOnce(context.Background())
+	// Output:
+	// welcome ana@example.com
+	// welcome bo@example.com
 }
 
 // Invoice declares its messages: an event when it is created, and an email when it is paid.
@@ -289,18 +325,29 @@ func ExampleMessage_messageID() {
 	// 8a59f4f5-d4a5-4f9f-835f-a0a58f99e2f2 new false
 }
 
+// Post has comments, which GORM saves with it.
+type Post struct {
+	ID       int64
+	Title    string
+	Comments []Comment
+}
+
 // Comment is a comment that its reader is told about.
 type Comment struct {
-	ID                          int64
+	ID, PostID                  int64
 	ReaderID, ReaderEmail, Text string
 }
 
-func (c *Comment) AfterCreate(tx *gorm.DB) error {
-	_, err := outbox.Enqueue(tx, outbox.Message{
+func (c *Comment) OutboxMessages(
+	_ context.Context, change outbox.Change,
+) ([]outbox.Message, error) {
+	if change.Op != outbox.OpCreate {
+		return nil, nil
+	}
+	return []outbox.Message{{
 		Topic: "email", Type: "digest", Recipient: c.ReaderEmail,
 		OrderingKey: "comments:" + c.ReaderID, Replace: true, Delay: 15 * time.Minute,
-	})
-	return err
+	}}, nil
 }
 
 // A digest: however many comments arrive, their reader gets one email every 15 minutes.
@@ -308,11 +355,18 @@ func ExampleMessage_replace() {
 	db, closeShop := openShop()
 	defer closeShop()
 	check(db.Use(outbox.Plugin{}))
-	check(db.AutoMigrate(&Comment{}))
+	check(db.AutoMigrate(&Post{}, &Comment{}))
+	post := Post{Title: "Tea"}
+	check(db.Create(&post).Error)
 
 	for _, text := range []string{"Nice!", "Is it green?", "I'll take two."} {
-		check(db.Create(&Comment{ReaderID: "u7", ReaderEmail: "ada@example.com", Text: text}).Error)
+		comment := Comment{PostID: post.ID, ReaderID: "u7", ReaderEmail: "ada@example.com", Text: text}
+		check(db.Create(&comment).Error)
 	}
+	// Saving the post with its old comments enqueues nothing.
+	check(db.Preload("Comments").First(&post).Error)
+	check(db.Model(&post).Update("title", "Green tea").Error)
+
 	var records []outbox.Record
 	check(db.Order("id").Find(&records).Error)
 	for _, r := range records {

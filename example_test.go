@@ -133,6 +133,7 @@ func ExampleMigrationSQL() {
 	// CREATE INDEX IF NOT EXISTS "outbox_recent" ON "app"."outbox" (topic, due_at) WHERE ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL;
 	// CREATE INDEX IF NOT EXISTS "outbox_external" ON "app"."outbox" (external_id) WHERE external_id IS NOT NULL;
 	// CREATE INDEX IF NOT EXISTS "outbox_dead" ON "app"."outbox" (dead_at, id) WHERE dead_at IS NOT NULL;
+	// CREATE INDEX IF NOT EXISTS "outbox_failed" ON "app"."outbox" (dead_at, id) WHERE dead_at IS NOT NULL AND blocks_key IS NOT FALSE;
 	// CREATE INDEX IF NOT EXISTS "outbox_failing" ON "app"."outbox" (topic, failing_since, id) WHERE failing_since IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL;
 }
 
@@ -302,9 +303,15 @@ func sendSMSInstead(tx *gorm.DB, r outbox.Record) error {
 	if r.Status == outbox.StatusExpired {
 		return nil // too late on any channel
 	}
-	_, err := outbox.Enqueue(tx, outbox.Message{
+	sms := outbox.Message{
 		Topic: "sms", Type: r.Type, TenantID: r.TenantID, Recipient: r.Recipient, Payload: r.Payload,
-	})
+		// One SMS, even after a redrive. Revise changes the MessageID, which allows another.
+		IdempotencyKey: fmt.Sprintf("fallback:%d:%s", r.ID, r.MessageID),
+	}
+	if r.ExpiresAt != nil {
+		sms.ExpiresAt = *r.ExpiresAt
+	}
+	_, err := outbox.Enqueue(tx, sms)
 	return err
 }
 
@@ -332,6 +339,42 @@ func ExampleTopicConfig_deadLetter() {
 		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "whatsapp", Recipient: "+12025550101"})
 		return err
 	}))
+	processor.ProcessAll(context.Background())
+	// Output:
+	// whatsapp to +12025550101
+	// sms to +12025550101
+}
+
+// WhatsApp accepts most messages, and reports later that the number has no account.
+func ExamplePlugin_undelivered() {
+	db, closeShop := openShop()
+	defer closeShop()
+	check(db.Use(outbox.Plugin{
+		Undelivered: map[string]func(*gorm.DB, outbox.Record) error{"whatsapp": sendSMSInstead},
+	}))
+	send := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
+		fmt.Println(d.Topic, "to", d.Recipient)
+		return d.Topic + "-1", nil
+	})
+	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"whatsapp": send, "sms": send},
+	})
+	check(err)
+	check(db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "whatsapp", Recipient: "+12025550101"})
+		return err
+	}))
+	processor.ProcessAll(context.Background())
+
+	report := outbox.DeliveryReport{
+		ExternalID: "whatsapp-1", Status: outbox.ReportFailed, Code: "131026", At: time.Now(),
+	}
+	for range 2 { // a status handler does this for each webhook, which may be repeated
+		check(db.Transaction(func(tx *gorm.DB) error {
+			_, err := outbox.RecordReport(tx, report)
+			return err
+		}))
+	}
 	processor.ProcessAll(context.Background())
 	// Output:
 	// whatsapp to +12025550101

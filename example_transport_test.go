@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/mail"
 	"strconv"
 	"strings"
 	"time"
@@ -234,20 +235,28 @@ type Suppression struct {
 	Reason  string // bounced, complained or unsubscribed
 }
 
+// mailbox returns the same string for "Ana <Ana@example.com>" and "ana@example.com".
+func mailbox(recipient string) string {
+	if parsed, err := mail.ParseAddress(recipient); err == nil {
+		recipient = parsed.Address
+	}
+	return strings.ToLower(recipient)
+}
+
 // recordReport handles the provider's status webhook, which includes the address. It stores the
-// report, and suppresses the address after a bounce or a complaint.
+// report, and suppresses the address after a hard bounce or a complaint.
 func recordReport(db *gorm.DB, address string, report outbox.DeliveryReport) error {
 	return db.Transaction(func(tx *gorm.DB) error {
 		_, err := outbox.RecordReport(tx, report)
-		if err != nil || report.Status != outbox.ReportBounced && report.Status != outbox.ReportComplained {
+		if err != nil || !report.Status.Permanent(report.Code) {
 			return err
 		}
 		return tx.Clauses(clause.OnConflict{DoNothing: true}).
-			Create(&Suppression{Address: address, Reason: string(report.Status)}).Error
+			Create(&Suppression{Address: mailbox(address), Reason: string(report.Status)}).Error
 	})
 }
 
-// Bounces and complaints suppress later emails to the same address.
+// Hard bounces and complaints suppress later emails to the same address.
 func ExampleSuppress() {
 	db, closeShop := openShop()
 	defer closeShop()
@@ -256,7 +265,7 @@ func ExampleSuppress() {
 
 	// The reason stays empty if the address is not suppressed.
 	suppressed := func(ctx context.Context, d outbox.Delivery) (reason string, err error) {
-		err = db.WithContext(ctx).Model(&Suppression{}).Where("address = ?", d.Recipient).
+		err = db.WithContext(ctx).Model(&Suppression{}).Where("address = ?", mailbox(d.Recipient)).
 			Select("reason").Scan(&reason).Error
 		return reason, err
 	}

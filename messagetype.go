@@ -136,13 +136,14 @@ func Fallback(t Transport) Handler {
 // can serve several topics.
 //
 // A message of an unknown type goes to the [Fallback]. Without a Fallback, it is rejected with the
-// category payload and the code unknown_type; call [Redrive] once a worker with the right handler
-// is running. If workers may see types that only newer workers handle, pass a Fallback that returns
-// a transient error.
+// category payload and the code unknown_type, so that a consumer that needs only some types of a
+// topic is not held up by the others. In a processor, [Redrive] brings such a message back. If it
+// came from a broker, only a replay or the broker's dead-letter queue does. So if a process may see
+// types that only newer ones handle, pass a Fallback that returns a transient error.
 //
 // A broker message that lacks the outbox headers is not rejected, because the producer or the
-// subscription is misconfigured and the message is not at fault. It fails with a transient error
-// and the code missing_headers.
+// subscription is misconfigured and the message is not at fault. Without a Fallback, it fails with
+// a transient error and the code missing_headers.
 //
 // Mux returns [ErrInvalid] if a handler is nil or a type has two handlers. [NewProcessor] rejects a
 // Mux that has no handler for its topic.

@@ -3,6 +3,7 @@ package outbox
 import (
 	"encoding/json"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
@@ -22,7 +23,7 @@ const (
 	StatusSent       = policy.StatusSent       // accepted by the transport; terminal
 	StatusRejected   = policy.StatusRejected   // failed permanently; terminal
 	StatusFailed     = policy.StatusFailed     // no attempts left; terminal
-	StatusCancelled  = policy.StatusCancelled  // cancelled by Cancel; terminal
+	StatusCancelled  = policy.StatusCancelled  // cancelled, replaced or redacted; terminal
 	StatusExpired    = policy.StatusExpired    // not sent before its ExpiresAt; terminal
 )
 
@@ -58,14 +59,15 @@ type Message struct {
 	OrderingKey string
 	// Replace cancels the earlier pending messages with the same Topic, TenantID, OrderingKey and
 	// Type, so that only the latest is sent. It requires an OrderingKey. The new message becomes
-	// due no later than the ones it replaces, so with a Delay, a stream of updates sends one
-	// message per Delay. Messages in flight are not affected, and a duplicate replaces nothing.
+	// due no later than the ones it replaces, and is failing if they were. With a Delay, it leaves
+	// the newest message that is already due, so a stream of updates sends one message per Delay.
+	// Messages in flight are not affected, and a duplicate replaces nothing.
 	// Concurrent transactions may each leave their message; those are delivered in ID order.
 	//
 	// A replaced message that has an idempotency key keeps it, so that a repeated request cannot
 	// bring back old data. Its status is therefore rejected instead of cancelled, with the category
-	// suppressed and the code "replaced". With a [Route], this holds for each copy: a recipient
-	// that was added since the first request still gets the repeated one.
+	// suppressed and the code "replaced". With a [Route], if you add a recipient and then repeat an
+	// old request, that recipient gets the old data.
 	Replace bool
 	// Payload is the message data. It is marshaled to JSON; a json.RawMessage is stored as is. A
 	// nil payload becomes JSON null, which [Decode] returns as the zero value. Enqueue rejects
@@ -127,9 +129,8 @@ type Delivery struct {
 	// generated UUIDv7. It is the same on every attempt; only [Revise] changes it.
 	MessageID string
 	// ProviderKey is the idempotency key to pass to the provider: 1 to 256 visible ASCII
-	// characters, the same on every attempt and different for every message. It equals a generated
-	// MessageID, unless the message once had a chosen one. Some messages of an earlier version
-	// differ too; see docs/upgrading.md.
+	// characters, the same on every attempt and different for every message. It equals MessageID,
+	// unless you set [Message].MessageID when enqueueing, or release 0.1 enqueued the message.
 	ProviderKey string
 	// Attempt is the number of this attempt, starting at 1.
 	Attempt int
@@ -156,8 +157,8 @@ func (d Delivery) Reference() string { return strconv.FormatInt(d.ID, 10) + "-" 
 //
 //	db.Table("outbox").Where("topic = ?", "email").Find(&records)
 //
-// Applications must not write records. The outbox guards each of its writes with the lease, and any
-// other write can lose or duplicate a message.
+// Applications must not update records. The outbox guards each of its updates with the lease, and
+// any other update can lose or duplicate a message.
 //
 // If the tenant column has a custom name, TenantID stays empty unless the query selects that column
 // as tenant_id.
@@ -178,7 +179,8 @@ type Record struct {
 	// Payload is the message data.
 	Payload datatypes.JSON `json:"payload,omitempty" gorm:"column:payload;type:jsonb;not null"`
 	// Headers is null if the message has none. A message with its own [Message].MessageID also has
-	// the header "outbox-key-seed", from which its provider key is derived.
+	// the header "outbox-key-seed", from which its provider key is derived. A routed fallback has
+	// "outbox-failed-on", which keeps it from looping. Transports get neither.
 	Headers datatypes.JSONMap `json:"headers,omitempty" gorm:"column:headers;type:jsonb"`
 	// MessageID is the ID that consumers use to detect duplicates.
 	MessageID string `json:"message_id" gorm:"column:message_id;type:uuid;not null"`
@@ -244,11 +246,12 @@ type Record struct {
 	// UpdatedAt is when the record was last written.
 	UpdatedAt time.Time `json:"updated_at" gorm:"column:updated_at;type:timestamptz;not null"`
 
-	// DueBeforeHold is the original DueAt of a message that was postponed because its tenant is
-	// held or has reached [TopicConfig].PerTenant.
+	// DueBeforeHold is the original DueAt of a message that was postponed because its tenant or
+	// type is held, or its tenant has reached [TopicConfig].PerTenant.
 	DueBeforeHold *time.Time `json:"due_before_hold" gorm:"column:due_before_hold;type:timestamptz"`
 	// FailingSince is when the message first became due. It is set while the message has a failed
-	// attempt and is not finished, and null otherwise.
+	// attempt and is not finished, and null otherwise. A message that replaces a failing one takes
+	// over this time and the last error's category and code.
 	FailingSince *time.Time `json:"failing_since" gorm:"column:failing_since;type:timestamptz"`
 	// CopyID is the ID of the copy that [SendAgain] made, or null.
 	CopyID *int64 `json:"copy_id" gorm:"column:copy_id;type:bigint"`
@@ -266,6 +269,20 @@ func (r *Record) AfterFind(*gorm.DB) error {
 		r.Replaces = nil
 	}
 	return nil
+}
+
+// hidden takes the place of a value that must not be shown.
+const hidden = "(hidden)"
+
+// Masked returns a copy of the record for viewers who may not see recipients. It replaces an
+// ExternalID known to contain the recipient with "(hidden)"; WhatsApp encodes the phone number in
+// its IDs. Other fields are unchanged, so load the record without Reveal.
+func (r Record) Masked() Record {
+	if r.ExternalID != nil && strings.HasPrefix(*r.ExternalID, "wamid.") {
+		masked := hidden
+		r.ExternalID = &masked
+	}
+	return r
 }
 
 // PastAttempt is an entry in [Record].History. The history starts with the first failed attempt and

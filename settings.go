@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -234,80 +233,4 @@ func (r *settingsSource) call(ctx context.Context) <-chan settingsAnswer {
 		a.settings, a.err = r.given.Settings(ctx)
 	}()
 	return answer
-}
-
-// shortestRetries is the retry period below which a processor warns. Many outages of providers last
-// longer.
-const shortestRetries = time.Hour
-
-// warnings reports settings that are valid but do not fit together. maxAttempts comes from the
-// Plugin: the number of attempts is set where messages are enqueued, but the delays between them
-// where messages are delivered.
-func (c ProcessorConfig) warnings(maxAttempts int) (warnings []string) {
-	if worst := c.longestRound(); worst > c.Lease {
-		warnings = append(warnings,
-			fmt.Sprintf("lease of %v is too short for the queue: a batch of %d with %d at a time "+
-				"and a timeout of %v may take %v, and messages that are not started in time "+
-				"are released; raise Lease or Concurrency, or lower BatchSize or Timeout",
-				c.Lease, c.BatchSize, c.Concurrency, c.Timeout, worst))
-	}
-	if short := c.shortRetries(maxAttempts); len(short) > 0 {
-		warnings = append(warnings,
-			fmt.Sprintf("retries run out quickly (%s): messages on these topics fail if their "+
-				"provider is down for longer; raise Plugin.MaxAttempts, now %d, or Backoff",
-				strings.Join(short, ", "), maxAttempts))
-	}
-	return warnings
-}
-
-// shortRetries describes the topics whose messages are retried for less than shortestRetries.
-func (c ProcessorConfig) shortRetries(maxAttempts int) (short []string) {
-	spans := c.retrySpans(maxAttempts)
-	for _, topic := range sortedKeys(spans) {
-		if spans[topic] < shortestRetries {
-			short = append(short, fmt.Sprintf("%s after %v", topic, spans[topic]))
-		}
-	}
-	return short
-}
-
-// unlistedTopics warns about topics that are not in the Topics of the Plugin. This is not an error,
-// because a topic that the application no longer uses may still have messages.
-func (c ProcessorConfig) unlistedTopics(listed []string) string {
-	if len(listed) == 0 {
-		return ""
-	}
-	var unlisted []string
-	for _, topic := range sortedKeys(c.topics()) {
-		if !slices.Contains(listed, topic) {
-			unlisted = append(unlisted, strconv.Quote(topic))
-		}
-	}
-	if len(unlisted) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("no new messages for %s: Enqueue accepts only Plugin.Topics "+
-		"(%s); check the spelling", strings.Join(unlisted, ", "), strings.Join(listed, ", "))
-}
-
-// retrySpans maps each topic to the longest outage of its provider that its messages survive.
-func (c ProcessorConfig) retrySpans(maxAttempts int) map[string]time.Duration {
-	spans := map[string]time.Duration{}
-	for name, topic := range c.workerSettings().Topics {
-		spans[name] = topic.Backoff.Span(maxAttempts)
-	}
-	return spans
-}
-
-// longestRound returns how long a batch takes if every attempt times out. Without a BatchSize,
-// batches adapt to the speed of the transports.
-func (c ProcessorConfig) longestRound() time.Duration {
-	rounds := (c.BatchSize + c.Concurrency - 1) / c.Concurrency
-	return time.Duration(rounds)*c.Timeout + worker.LeaseMargin
-}
-
-func logWarnings(log *slog.Logger, warnings []string) {
-	for _, warning := range warnings {
-		log.Warn("outbox: inconsistent settings", "warning", warning)
-	}
 }

@@ -2,24 +2,21 @@ package outbox
 
 import (
 	"encoding/json"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/store"
-	"github.com/gorm-outbox/outbox/internal/worker"
-	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
 
 // Cancel cancels messages that no worker has claimed yet, such as a reminder for an invoice that
 // has been paid, and returns the number cancelled. Messages that are in flight or finished are not
-// affected.
+// affected. One that is in flight can become pending again, after a failed attempt or because its
+// tenant is over a limit. To cancel it then, call [CancelAll] after tx has committed.
 //
 // Cancel runs in the caller's transaction and returns [ErrNoTransaction] if tx is not one.
-// Typically f sets IDs, or TenantID and IdempotencyKey.
+// Typically f sets IDs, or TenantID and IdempotencyKey, which also selects routed copies.
+// Without these, or Topic and OrderingKey, Cancel scans the unfinished records while tx waits.
 //
 // If f sets BlocksKey or includes the message's status, Cancel also cancels a dead message that is
 // blocking its ordering key (see [TopicConfig].OnDead). The key's next message is then delivered.
@@ -27,7 +24,8 @@ import (
 // A cancelled message gives up its idempotency key. If the payment later bounces, you can enqueue
 // the reminder again with the same key, as a new message.
 //
-// The records stay locked until tx commits or rolls back, and workers skip them. To cancel many
+// Like an UPDATE, Cancel waits for records that another transaction has locked. Those that it
+// cancels stay locked until tx commits or rolls back, and workers skip them. To cancel many
 // messages while workers are running, use [CancelAll].
 func Cancel(tx *gorm.DB, f Filter) (int64, error) {
 	return Plugin{}.Cancel(tx, f)
@@ -130,109 +128,4 @@ func (in *installation) revision(id int64, r Revision) (change store.Revision, e
 	messageID, err := uuid.NewV7()
 	change.MessageID = messageID.String()
 	return change, err
-}
-
-// ReportStatus is the delivery status that a provider reports after accepting a message.
-type ReportStatus string
-
-// The delivery statuses. [StatusSent] means only that the provider accepted the message; a report
-// says what happened next.
-const (
-	ReportDelivered  ReportStatus = "delivered"  // the message reached the recipient
-	ReportFailed     ReportStatus = "failed"     // the provider gave up
-	ReportBounced    ReportStatus = "bounced"    // the recipient's server rejected it
-	ReportComplained ReportStatus = "complained" // the recipient reported it as spam
-)
-
-// DeliveryReport is one report from a provider's status webhook.
-type DeliveryReport struct {
-	Reference  string       // Delivery.Reference, if the provider returns it
-	ExternalID string       // the provider's message ID; required if Reference is empty
-	Status     ReportStatus // required
-	Code       string       // the provider's reason, truncated to 64 characters; optional
-	At         time.Time    // when it happened, by the provider's clock; required
-
-	// TenantID is the message's tenant, if known. Only a sharded database uses it, to locate the
-	// message.
-	TenantID string
-}
-
-// RecordReport stores a provider's delivery report in the report_status, report_code and report_at
-// columns of the message's record. found reports whether the record exists. It may not, for example
-// if other applications share the provider account.
-//
-// Reports can arrive late, twice or out of order. A report older than the stored one is ignored, as
-// is a "delivered" report with the same timestamp. The record's status does not change, and a
-// message that the provider accepted is never resent automatically.
-//
-// Use Reference if the provider supports it: a report can arrive before the worker has stored the
-// provider's ID, in which case ExternalID matches no record. RecordReport returns
-// [ErrNoTransaction] unless tx is a transaction, which it can share with [ConsumeOnce].
-func RecordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
-	return Plugin{}.RecordReport(tx, r)
-}
-
-// RecordReport is like the package-level [RecordReport] but uses the plugin's table.
-func (p Plugin) RecordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
-	in, err := p.findInTransaction(tx)
-	if err != nil {
-		return false, err
-	}
-	return in.recordReport(tx, r)
-}
-
-func (in *installation) recordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
-	id, messageID, err := r.check()
-	if err != nil {
-		return false, err
-	}
-	at, err := in.instant("At", r.At)
-	if err != nil {
-		return false, err
-	}
-	report := store.Report{
-		Status: string(r.Status), Code: policy.Clean(r.Code, maxReportCode), At: at,
-		Replaces: at, Tenant: r.TenantID,
-	}
-	if r.Status == ReportDelivered {
-		// Some providers count whole seconds, and a repeated "delivered" must not hide a bounce.
-		report.Replaces = in.store.Time(r.At.Add(-time.Millisecond))
-	}
-	if r.Reference != "" {
-		report.ID = id
-		report.MessageID = messageID
-	} else {
-		report.ExternalID = policy.Clean(r.ExternalID, maxExternalID)
-	}
-	found, err = in.store.RecordReport(tx, report)
-	return found, wrap("record a report", err)
-}
-
-// maxExternalID is the maximum length of a provider's id, in characters. Longer ids are cut.
-const maxExternalID = worker.MaxExternalID
-
-// maxReportCode is the maximum length of a provider's reason, in characters, as for other codes.
-const maxReportCode = 64
-
-// check validates a report and parses its reference. A malformed reference is not an error, because
-// it comes from outside. It matches no record.
-func (r DeliveryReport) check() (id int64, messageID string, err error) {
-	var found check.Problems
-	switch r.Status {
-	case ReportDelivered, ReportFailed, ReportBounced, ReportComplained:
-	default:
-		found.Addf("Status is %q, must be delivered, failed, bounced or complained", r.Status)
-	}
-	if r.Reference == "" && r.ExternalID == "" {
-		found.Addf("Reference and ExternalID are both empty")
-	}
-	if r.At.IsZero() {
-		found.Addf("At is zero; set it to the provider's timestamp for the event")
-	}
-	number, messageID, _ := strings.Cut(r.Reference, "-")
-	if id, err = strconv.ParseInt(number, 10, 64); err != nil {
-		id = 0
-		messageID = ""
-	}
-	return id, policy.Clean(messageID, maxName), found.Err("report")
 }

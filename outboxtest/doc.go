@@ -10,7 +10,7 @@
 // Two test suites verify that the outbox works with your database. Run them with the engine, driver
 // and GORM configuration that you use in production:
 //
-//   - Run, in the subpackage contract, checks each of the outbox's guarantees.
+//   - Run, in the subpackage contract, checks enqueueing, delivery and the operators' API.
 //   - [Chaos] also tests your transport. It kills workers and fails statements, then accounts for
 //     every message.
 package outboxtest

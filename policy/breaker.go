@@ -17,7 +17,8 @@ const (
 // The breaker opens after a number of consecutive failures, counted across all processes. Nothing
 // is attempted during the Cooldown. One message is then sent as a probe. If the provider is still
 // failing, the attempt is not counted and the cooldown doubles, up to MaxCooldown. If the provider
-// responds, the breaker closes and delivery resumes.
+// responds, the breaker closes and delivery resumes. It also closes if an attempt that was already
+// running succeeds during the first cooldown.
 //
 // A message that always fails this way looks like an outage if it is the only one in its topic. It
 // is retried until it is accepted, expires or is cancelled. Its attempts count again as soon as the
@@ -89,35 +90,31 @@ func spread(wait time.Duration, random float64) time.Duration {
 // maxRefusals is the length of a streak of refusals from which the account is suspected.
 const maxRefusals = 10
 
-// Refusals tracks a streak of permanent rejections with the same category and code. When the
-// account or sender is at fault, providers reject every message, often with the code for a bad
-// recipient. From the tenth rejection in a streak, the processor therefore retries rejected
-// messages with the normal backoff. A streak never delays other messages, and ends when the
-// provider accepts a message. The zero value is an empty streak.
+// Refusals tracks a streak of permanent rejections. When the account or sender is at fault,
+// providers reject every message, often with the code for a bad recipient. From the tenth rejection
+// in a streak, the processor therefore retries rejected messages with the normal backoff. A streak
+// never delays other messages, and ends only when the provider accepts a message. The zero value is
+// an empty streak.
 type Refusals struct {
-	category   Category
-	code       string
-	count      int
 	recipients map[string]bool
 }
 
-// Add adds the outcome of a rejected message and reports whether the streak has reached ten. A
-// different category or code starts a new streak. Each recipient counts once, as does each message
-// without a recipient. Add ignores messages that may have been sent, and the categories template,
-// payload and suppressed, which say nothing about the account.
+// Add adds the outcome of a rejected message and reports whether the streak has reached ten. Each
+// recipient counts once, whatever the code. Add ignores messages without a recipient, messages that
+// may have been sent, and the categories template, payload and suppressed, which say nothing about
+// the account.
 func (r *Refusals) Add(o Outcome, recipient string) (all bool) {
-	if o.Unknown || o.Category == CategoryTemplate || o.Category == CategoryPayload ||
-		o.Category == CategorySuppressed {
+	if recipient == "" || o.Unknown || o.Category == CategoryTemplate ||
+		o.Category == CategoryPayload || o.Category == CategorySuppressed {
 		return false
 	}
-	if r.recipients == nil || r.category != o.Category || r.code != o.Code {
-		*r = Refusals{category: o.Category, code: o.Code, recipients: map[string]bool{}}
+	if r.recipients == nil {
+		r.recipients = map[string]bool{}
 	}
-	if r.count < maxRefusals && (recipient == "" || !r.recipients[recipient]) {
+	if len(r.recipients) < maxRefusals {
 		r.recipients[recipient] = true
-		r.count++
 	}
-	return r.count >= maxRefusals
+	return len(r.recipients) >= maxRefusals
 }
 
 // Spare returns o as a pending outcome whose attempt is not counted, as after an account problem.

@@ -154,7 +154,7 @@ type Failure struct {
 	// RetryAfter, if positive, is the minimum delay that the provider requested.
 	RetryAfter time.Duration
 	// RetryAlone applies RetryAfter to this message only, as for a per-recipient limit. Other
-	// messages are not slowed down.
+	// messages are not slowed down. The attempt counts, and the delay is at least the backoff.
 	RetryAlone bool
 	// Scope says which messages a RetryAfter or a provider failure affects. Defaults to the whole
 	// topic.

@@ -8,7 +8,7 @@
 //
 //   - [Failure] is the error that a transport returns to describe a failure: its [Category], its
 //     [Class] and the [Scope] of any rate limit. [FailureOf] derives a Failure from any other
-//     error, and [AsFailure] finds one in an error tree.
+//     error, [AsFailure] finds one in an error tree, and [Classify] says whether to retry it.
 //   - [Clean] sanitizes a provider's string for storage.
 //
 // For configuration:

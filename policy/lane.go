@@ -103,8 +103,10 @@ type Lane struct {
 }
 
 // Next returns the lane's state after an attempt with answer a. probe reports whether the message
-// was the probe after a hold. Only a probe lifts a hold. Late answers, from attempts that began
-// before the hold, can only extend it. random, in [0, 1), adds jitter to the hold.
+// was the probe after a hold. Only a probe lifts a hold, and late answers, from attempts that began
+// before the hold, can only extend it. The exception is a breaker that has just opened. A late
+// response closes it, because one broken process or a few bad messages can fail many times while a
+// good attempt runs. random, in [0, 1), adds jitter to the hold.
 func (l Lane) Next(a Answer, probe bool, b Breaker, random float64) Lane {
 	switch {
 	case a.Provider == ProviderNotAsked:
@@ -116,6 +118,8 @@ func (l Lane) Next(a Answer, probe bool, b Breaker, random float64) Lane {
 		return l.hold(spread(min(a.Wait, MaxHold), random), probe)
 	case probe:
 		return l.afterProbe(a.Provider, b, random)
+	case l.Reason == HoldBreakerOpen && l.Opened == 1 && a.Provider == ProviderWorks:
+		return Lane{}
 	case l.Reason != "":
 		return l
 	case a.Provider == ProviderWorks:

@@ -89,7 +89,9 @@ func TestLaneNext(t *testing.T) {
 		{"a fault of the message says nothing", lane{Failures: 2}, policy.Answer{}, false, lane{Failures: 2}},
 		{"one too many opens", lane{Failures: 2}, fails, false, open},
 		{"late failures change nothing", open, fails, false, open},
-		{"late successes change nothing", open, works, false, open},
+		{"a late success closes a breaker that has just opened", open, works, false, lane{}},
+		{"but not after a failed probe", opened(time.Second, 2), works, false, opened(time.Second, 2)},
+		{"and it ends no wait", limited, works, false, limited},
 		{"the first one closes", open, works, true, lane{}},
 		{"the first one fails: twice as long", open, fails, true, opened(20*time.Second, 2)},
 		{"but not for ever", opened(0, 9), fails, true, opened(30*time.Second, 10)},
@@ -186,22 +188,21 @@ func TestRefusals(t *testing.T) {
 
 	r = policy.Refusals{}
 	for i := 1; i <= 11; i++ {
-		require.Equal(t, i >= 10, r.Add(refused, ""), "messages without a recipient")
+		require.False(t, r.Add(refused, ""), "messages without a recipient")
 	}
 
 	r = policy.Refusals{}
 	other := refused
 	other.Code = "551"
-	require.False(t, add(&r, refused, 1, 9))
-	require.False(t, add(&r, other, 10, 10))
-	require.False(t, add(&r, refused, 11, 19), "another code begins a new streak")
+	require.False(t, add(&r, refused, 1, 8))
+	require.False(t, add(&r, other, 9, 9))
 	unsure := refused
 	unsure.Unknown = true
 	require.False(t, add(&r, unsure, 20, 40), "they may have been sent")
 	for _, c := range []policy.Category{policy.CategorySuppressed, policy.CategoryTemplate, policy.CategoryPayload} {
 		require.False(t, add(&r, policy.Outcome{Status: policy.StatusRejected, Category: c}, 20, 40), c)
 	}
-	require.True(t, add(&r, refused, 20, 20), "ignored failures do not end the streak")
+	require.True(t, add(&r, refused, 20, 20), "neither ignored failures nor another code end the streak")
 }
 
 func TestSpare(t *testing.T) {

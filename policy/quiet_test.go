@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestC237_QuietHoursFollowTheClocks(t *testing.T) {
+// time.Date gives the wrong end where the clocks skip or repeat an hour, midnight or a day.
+func TestQuietHoursFollowTheClocks(t *testing.T) {
 	const (
 		layout  = "2006-01-02 15:04:05 -0700"
 		berlin  = "Europe/Berlin"       // 2026-03-29 02:00 → 03:00; 2026-10-25 03:00 → 02:00

@@ -3,7 +3,8 @@
 //
 // A failed call does not say whether a message or the provider is at fault. Halving it finds a bad
 // message in a few calls, but would take two calls per message during an outage. A call is
-// therefore halved only after the provider has accepted a sample: a message that was sent alone.
+// therefore halved only if the provider is known to work: it has accepted a message since these
+// last failed, or now accepts a sample, which is a message that is sent alone.
 package batch
 
 import (
@@ -11,6 +12,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
@@ -31,6 +33,8 @@ type Sender struct {
 	AtMostOnce bool
 	// Keyed is set if the provider recognizes a repeat only by the key of its call.
 	Keyed *Keyed
+	// ProviderWorks means that the provider has accepted a message since these last failed.
+	ProviderWorks bool
 }
 
 // Failing reports whether a message has failed so often that it may be the cause, or be in a batch
@@ -46,12 +50,16 @@ const (
 	lastSamples    = 3  // there is no next attempt
 )
 
-// errNotStarted is the result of messages for whose call no time was left.
-var errNotStarted = &policy.Failure{Category: policy.CategoryTimeout, Code: "not_started"}
+// TimedOut reports whether a failing message last ran out of time. Such a search continues at the
+// next attempt, so the parts that it has separated must not be joined again.
+func TimedOut(c *store.Claim) bool {
+	return Failing(c) && c.LastFailure != nil && c.LastFailure.Category == policy.CategoryTimeout
+}
 
 // Deliver sends the claims in one or more calls, one after another, and returns a result for each.
-// It starts no further call after ctx has ended, and never divides a repeated call. The messages of
-// a call are in the order of their ids, so that the same ones always make the same request.
+// It starts no further call that ctx is likely to cut off, and never divides a repeated call. The
+// messages of a call are in the order of their ids, so that the same ones always make the same
+// request.
 func (b Sender) Deliver(ctx context.Context, claims []*store.Claim) []Result {
 	if len(claims) == 0 {
 		return nil
@@ -67,9 +75,14 @@ func (b Sender) Deliver(ctx context.Context, claims []*store.Claim) []Result {
 		s.resend = s.resend && b.Keyed == nil && !c.UnknownSince.IsZero()
 	}
 	slices.SortFunc(all, func(i, j int) int { return cmp.Compare(claims[i].ID, claims[j].ID) })
-	if s.failing && len(all) > 1 {
+	switch {
+	case !s.failing || len(all) == 1:
+		s.send(all)
+	case !s.ProviderWorks:
 		s.sampleFirst(all)
-	} else {
+	case s.resend: // the whole call may hang again, and leave no time to divide it
+		s.halve(all)
+	default:
 		s.send(all)
 	}
 	s.forget()
@@ -88,9 +101,13 @@ type search struct {
 	last    bool // a message has no further attempt
 	resend  bool // every record already says that it may have been sent, and may be sent again
 
-	calls    int  // so far
-	accepted bool // the provider has accepted a message
+	calls    int           // so far
+	longest  time.Duration // of these calls
+	accepted bool          // the provider has accepted one of these messages
 }
+
+// works reports whether the provider is known to accept messages.
+func (s *search) works() bool { return s.ProviderWorks || s.accepted }
 
 // sampleFirst sends messages that keep failing. If the call of the sample fails as a whole, the
 // others share its failure, so that an outage costs one call per attempt, as without a search.
@@ -106,7 +123,8 @@ func (s *search) sampleFirst(all []int) {
 		s.halve(rest) // if a message makes its call hang, there is no time after that call
 	case s.ctx.Err() == nil && outage && (limited(last.Err) || !s.last):
 		f := policy.FailureOf(last.Err)
-		f.OutcomeUnknown, f.Err = false, nil // the provider has not seen these
+		f.OutcomeUnknown = false // the provider has not seen these
+		f.Err = nil
 		s.fail(rest, &f)
 	default:
 		s.send(rest)
@@ -125,10 +143,10 @@ func (s *search) send(part []int) {
 	f := policy.FailureOf(err)
 	local := f.Unattempted || f.Category == policy.CategoryPayload ||
 		f.Category == policy.CategoryTemplate
-	if !s.whole && !s.accepted && !local {
+	if !s.whole && !s.works() && !local {
 		part, _ = s.sample(part, refusedSamples)
 	}
-	if !s.whole && (s.accepted || local) {
+	if !s.whole && (s.works() || local) {
 		s.halve(part)
 		return
 	}
@@ -146,7 +164,7 @@ func (s *search) divides(err error) bool {
 	}
 	_, said := policy.AsFailure(err)
 	unknown := f.OutcomeUnknown || s.AtMostOnce && !said
-	return s.failing && s.accepted && s.ctx.Err() == nil && !limited(err) && !f.Unattempted &&
+	return s.failing && s.works() && !s.outOfTime() && !limited(err) && !f.Unattempted &&
 		(!unknown || s.resend)
 }
 
@@ -177,7 +195,7 @@ func (s *search) sample(part []int, n int) (rest []int, last *Result) {
 		last = &s.results[rest[at]]
 		_ = s.call(rest[at : at+1]) // the error is in last
 		rest = slices.Delete(rest, at, at+1)
-		if s.accepted || limited(last.Err) || s.ctx.Err() != nil {
+		if s.accepted || limited(last.Err) || s.outOfTime() {
 			break
 		}
 	}
@@ -187,9 +205,16 @@ func (s *search) sample(part []int, n int) (rest []int, last *Result) {
 // call makes one call and stores its results. It returns the error of the call as a whole.
 func (s *search) call(part []int) error {
 	s.calls++
-	if s.calls > 1 && s.ctx.Err() != nil {
-		s.fail(part, errNotStarted)
-		return errNotStarted
+	if s.calls > 1 && s.outOfTime() {
+		// These are not to blame if they were in no call and another part was accepted slowly, or
+		// if another part has hung while the provider works.
+		waited := s.accepted && s.results[part[0]].Err == nil
+		err := &policy.Failure{
+			Category: policy.CategoryTimeout, Code: "not_started",
+			Unattempted: waited || s.failing && s.works() && s.ctx.Err() != nil,
+		}
+		s.fail(part, err)
+		return err
 	}
 	claims := make([]*store.Claim, len(part))
 	for n, i := range part {
@@ -198,7 +223,9 @@ func (s *search) call(part []int) error {
 	var results []Result
 	err := s.remember(claims)
 	if err == nil {
+		began := time.Now()
 		results, err = s.Send(s.ctx, claims)
+		s.longest = max(s.longest, time.Since(began))
 	}
 	if err != nil {
 		s.fail(part, err)
@@ -209,6 +236,13 @@ func (s *search) call(part []int) error {
 		s.accepted = s.accepted || results[n].Err == nil
 	}
 	return nil
+}
+
+// outOfTime reports whether another call might be cut off, which would leave the outcome of its
+// messages unknown.
+func (s *search) outOfTime() bool {
+	deadline, ok := s.ctx.Deadline()
+	return s.ctx.Err() != nil || ok && time.Until(deadline) < 2*s.longest
 }
 
 // fail makes err the result of the messages of the last call.

@@ -182,3 +182,16 @@ func TestAMessageThatHangsLeavesAHalfToTheOthers(t *testing.T) {
 	}
 	require.GreaterOrEqual(t, sent, 50)
 }
+
+// A sample would use up a request, and nearly always be a bad message.
+func TestNoSampleIsSentToAProviderThatWorks(t *testing.T) {
+	for good, calls := range map[int64]int{100: 1, 1: 199} {
+		tr := trial{
+			Sender: Sender{ProviderWorks: true}, claim: store.Claim{Attempt: 3},
+			err: down, bad: func(id int64) bool { return id >= good },
+		}
+		_, sent := tr.deliver(t.Context())
+		require.EqualValues(t, good, sent)
+		require.Equal(t, calls, tr.calls)
+	}
+}

@@ -67,9 +67,22 @@ func (s *statement) with(changed clause.Interface) (*gorm.Statement, error) {
 	return built, nil
 }
 
-// grouped returns a condition in parentheses, whatever it contains.
-func grouped(where clause.Where) clause.Expression {
-	return clause.Expr{SQL: "(?\n)", Vars: []any{expression{where}}}
+// grouped is a condition in parentheses, whatever it contains.
+type grouped clause.Where
+
+func (g grouped) Build(builder clause.Builder) {
+	q := builder.(*gorm.Statement)
+	q.SQL.WriteString("(")
+	clause.Where(g).Build(q)
+	trimSemicolon(q)
+	q.SQL.WriteString("\n)") // a condition may end with a comment
+}
+
+// trimSemicolon removes a semicolon from the end of some SQL, so that more can be appended.
+func trimSemicolon(q *gorm.Statement) {
+	sql := strings.TrimRight(q.SQL.String(), "; \t\r\n")
+	q.SQL.Reset()
+	q.SQL.WriteString(sql)
 }
 
 // expression hides that an expression is a clause, which GORM would write with its keyword.
@@ -116,7 +129,7 @@ func (s *statement) column(name string) clause.Column {
 // alias returns the alias of the model's table in a join, if it has one.
 func (s *statement) alias() string {
 	table := `(?i)\b` + regexp.QuoteMeta(s.stmt.Schema.Table) + "`?\\s+(?:AS\\s+)?`?(\\w+)"
-	found := regexp.MustCompile(table).FindStringSubmatch(s.tables())
+	found := regexp.MustCompile(table).FindStringSubmatch(withoutSubqueries(s.tables()))
 	if found == nil || keywords.MatchString(found[1]) {
 		return ""
 	}

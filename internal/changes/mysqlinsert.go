@@ -2,11 +2,16 @@ package changes
 
 import (
 	"database/sql"
+	"database/sql/driver"
+	"fmt"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"unicode/utf8"
 
+	"gorm.io/gorm"
 	"gorm.io/gorm/clause"
 )
 
@@ -34,18 +39,8 @@ type batch struct {
 	first, step int64
 }
 
-// marked adds an assignment that changes nothing, and evaluates mark for each existing row. It must
-// come last: MariaDB loses GORM's value for a text column that the mark has assigned before.
-func (s *statement) marked(set clause.Set, mark clause.Expr) clause.Set {
-	column := clause.Column{Name: slices.Concat(
-		s.stmt.Schema.PrimaryFieldDBNames, s.stmt.Schema.DBNames,
-	)[0]}
-	same := clause.Expr{SQL: "IF(LENGTH(?),?,?)", Vars: []any{mark, column, column}}
-	return append(slices.Clip(set), clause.Assignment{Column: column, Value: same})
-}
-
 // insertMarked runs an INSERT of a server that cannot return the rows. ON DUPLICATE KEY UPDATE
-// lists its conflicts in a session variable, and the other rows are new.
+// lists its conflicts, and the other rows are new.
 func (s *statement) insertMarked() (result sql.Result, err error) {
 	if len(s.models) == 0 {
 		return nil, errNoModel
@@ -84,39 +79,65 @@ func (b *batch) group() clause.Expr {
 		literal = clause.Expr{SQL: "'()'"}
 	}
 	b.keys = b.inserted(names)
-	var cases []any
 	first := map[string]int{}
+	var given []int // the rows that have a key
 	for i, key := range b.keys {
 		group := -1
 		if key != nil {
 			id := keyOf(key)
 			if _, seen := first[id]; !seen {
 				first[id] = i
-				cases = append(cases, b.when(names, i))
 			}
-			group = first[id]
+			group, given = first[id], append(given, i)
 		}
 		b.groups = append(b.groups, group)
 	}
-	group := clause.Expr{SQL: strconv.Itoa(b.groups[0])}
+	row := clause.Expr{SQL: "0"}
 	if slices.Min(b.groups) != slices.Max(b.groups) {
-		group.SQL = "CASE" + strings.Repeat(" ?", len(cases)) + " ELSE -1 END"
-		group.Vars = cases
+		row = clause.Expr{SQL: "COALESCE(?,-1)", Vars: []any{b.search(names, given)}}
 	}
-	return clause.Expr{
-		SQL:  "@outbox_found:=CONCAT(@outbox_found,?,'/',?,'/',?,';')",
-		Vars: []any{group, same, literal},
-	}
+	return listed(clause.Expr{SQL: "?,'/',?,'/',?", Vars: []any{row, same, literal}})
 }
 
-// when returns the branch of a CASE that recognizes the key of a row.
-func (b *batch) when(names []string, row int) clause.Expr {
-	equal := strings.Repeat(" AND VALUES(?)<=>?", len(names))
-	e := clause.Expr{SQL: "WHEN 1" + equal + " THEN " + strconv.Itoa(row)}
-	for i, name := range names {
-		e.Vars = append(e.Vars, clause.Column{Name: name}, b.keys[row][i])
+// search returns an expression that finds the row of a conflict among some rows, by its key. Only
+// the server can compare keys, because it converts them to the types of their columns. Conflicts
+// occur in the order of the rows, so the expression skips those before the last conflict.
+func (b *batch) search(names []string, rows []int) clause.Expr {
+	if half := len(rows) / 2; half > 4 {
+		return clause.Expr{
+			SQL:  "COALESCE(IF(@outbox_row<" + strconv.Itoa(rows[half]) + ",?,NULL),?)",
+			Vars: []any{b.search(names, rows[:half]), b.search(names, rows[half:])},
+		}
 	}
+	e := clause.Expr{SQL: "CASE"}
+	for _, row := range rows {
+		e.SQL += " WHEN VALUES(?)<=>?" + strings.Repeat(" AND VALUES(?)<=>?", len(names)-1) +
+			" THEN @outbox_row:=" + strconv.Itoa(row)
+		for i, name := range names {
+			e.Vars = append(e.Vars, clause.Column{Name: name}, inline(b.keys[row][i]))
+		}
+	}
+	e.SQL += " END"
 	return e
+}
+
+// inline returns an integer or a string as a literal, which does not count towards the parameters
+// that a statement may have. Other values are left to the driver.
+func inline(value any) any {
+	if _, ok := value.(gorm.Valuer); ok {
+		return value
+	}
+	switch v, _ := driver.DefaultParameterConverter.ConvertValue(value); v.(type) {
+	case int64:
+		return clause.Expr{SQL: text(v)}
+	case string, []byte:
+		charset := "_binary"
+		if utf8.ValidString(text(v)) {
+			charset = "_utf8mb4"
+		}
+		return clause.Expr{SQL: fmt.Sprintf("%s x'%x'", charset, v)}
+	}
+	return value
 }
 
 // upsert runs the statement with the mark, and reads the conflicts.
@@ -130,10 +151,7 @@ func (b *batch) upsert(mark clause.Expr) (sql.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := b.exec(b.build("SET @outbox_found=''")); err != nil {
-		return nil, err
-	}
-	result, err := b.exec(q)
+	l, err := b.execListing(q)
 	if err != nil {
 		// MySQL fails a batch that assigns the id of a row that it has just inserted.
 		byMark := !slices.ContainsFunc(b.onConflict().DoUpdates, b.isKey)
@@ -142,18 +160,16 @@ func (b *batch) upsert(mark clause.Expr) (sql.Result, error) {
 		}
 		return nil, err
 	}
-	var list string
-	row := b.QueryRowContext(b.stmt.Context, "SELECT @outbox_found,@@auto_increment_increment")
-	if err := row.Scan(&list, &b.step); err != nil {
-		return nil, err
-	}
-	for entry := range strings.SplitSeq(list, ";") {
-		if parts := strings.Split(entry, "/"); len(parts) == 3 {
-			group, _ := strconv.Atoi(parts[0])
-			b.conflicts[group] = append(b.conflicts[group], conflict{parts[1] == "1", parts[2]})
+	b.step = l.step
+	for _, entry := range l.entries {
+		parts := strings.Split(entry, "/")
+		group := -1
+		if row, _ := strconv.Atoi(parts[0]); row >= 0 {
+			group = b.groups[row]
 		}
+		b.conflicts[group] = append(b.conflicts[group], conflict{parts[1] == "1", parts[2]})
 	}
-	return result, nil
+	return l.Result, nil
 }
 
 // note notes the rows. In each group, the conflicts are taken to be the last rows.
@@ -176,13 +192,14 @@ func (b *batch) note() error {
 		}
 		return errCount
 	}
+	overtaken := sync.OnceValue(b.overtaken)
 	seen := map[int]int{}
 	for i, group := range b.groups {
 		nth := seen[group]
 		seen[group]++
 		var err error
 		if nth < created[group] {
-			err = b.noteCreated(i, nth)
+			err = b.noteCreated(i, nth, overtaken)
 		} else if len(b.set) > 0 {
 			err = b.noteUpdated(i, b.conflicts[group][nth-created[group]])
 		}
@@ -195,7 +212,7 @@ func (b *batch) note() error {
 
 // noteCreated notes the nth new row of a group. After a conflict with another unique key, the model
 // at this position may not be the new one, and GORM gives generated ids to the wrong models.
-func (b *batch) noteCreated(i, nth int) error {
+func (b *batch) noteCreated(i, nth int, overtaken func() bool) error {
 	model := b.models[i]
 	otherKey := func(c conflict) bool { return !c.sameKey }
 	certain := !slices.ContainsFunc(b.conflicts[b.groups[i]], otherKey)
@@ -210,7 +227,7 @@ func (b *batch) noteCreated(i, nth int) error {
 	case certain:
 		b.add(model, Create)
 		return nil
-	case generated && !b.overtaken():
+	case generated && !overtaken():
 		id := clause.Eq{Column: b.column(auto.DBName), Value: b.first + int64(nth)*b.step}
 		return b.noteFound(id, reflect.Value{}, Create)
 	case b.keys[i] != nil:

@@ -15,10 +15,16 @@ import (
 // updated. GORM saves associations with upserts.
 type upsert struct {
 	stmt  *gorm.Statement
-	marks []string // expressions to return; the first is 1 for a new row
+	marks []string // expressions to return; the first has one of the values below
 	// created returns the keys of the new rows, on a server that cannot mark them.
 	created func() (map[string]bool, error)
 }
+
+// The values of the first mark. Any other means that the row has been updated.
+const (
+	unmarked      = "1" // the row is new
+	markedByOther = "2" // the mark names a row with another key
+)
 
 func (s *statement) onConflict() clause.OnConflict {
 	on, _ := s.stmt.Clauses["ON CONFLICT"].Expression.(clause.OnConflict)
@@ -64,8 +70,9 @@ func (s *statement) inserted(columns []string) [][]any {
 }
 
 // prepareUpsert makes the statement mark each existing row until the row is returned. PostgreSQL
-// has transaction settings for this. MariaDB has session variables, so its mark contains the time.
-func (s *statement) prepareUpsert() (up upsert, err error) {
+// has transaction settings for this, and MariaDB has session variables. Both outlast the statement,
+// so the mark contains its time.
+func (s *statement) prepareUpsert(readable []string) (up upsert, err error) {
 	on := s.onConflict()
 	switch {
 	case len(on.DoUpdates) == 0 || on.DoNothing && !s.mysql(): // only new rows are returned
@@ -79,20 +86,51 @@ func (s *statement) prepareUpsert() (up upsert, err error) {
 			"IF(0,@outbox:=0,COALESCE(@outbox<>" + now + ",1))", "@outbox:=0",
 		}
 	default:
-		mark := []clause.Expression{clause.Expr{SQL: "set_config('outbox.row','old',true)='old'"}}
-		if len(on.Where.Exprs) > 0 { // unlike AND, CASE has an order
-			mark = []clause.Expression{
-				clause.Expr{SQL: "CASE WHEN ? THEN ? END", Vars: []any{grouped(on.Where), mark[0]}},
-			}
-		}
-		on.Where.Exprs = mark
-		up.marks = []string{
-			"(COALESCE(current_setting('outbox.row',true),'')<>'old')::int",
-			"set_config('outbox.row','',true)",
-		}
+		on.Where, up.marks = s.postgresMarks(readable)
 	}
 	up.stmt, err = s.with(on)
 	return up, err
+}
+
+// postgresMarks returns the condition of an upsert that marks its rows, and the expressions that
+// read and clear the mark. A trigger can skip a marked row, whose mark then remains for the next
+// one. So the mark also names its row.
+func (s *statement) postgresMarks(readable []string) (clause.Where, []string) {
+	const now, current = "statement_timestamp()::text", "current_setting('outbox.row',true)"
+	name := func(columns []any) string {
+		row := "||ROW(''" + strings.Repeat(",?", len(columns)) + ")::text"
+		return now + s.build(row, columns...).SQL.String()
+	}
+	before, after := s.identifying(readable)
+	mark := clause.Expr{SQL: "set_config('outbox.row'," + name(before) + ",true)<>''"}
+	if own := s.onConflict().Where; len(own.Exprs) > 0 { // unlike AND, CASE has an order
+		mark = clause.Expr{SQL: "CASE WHEN ? THEN ? END", Vars: []any{grouped(own), mark}}
+	}
+	return clause.Where{Exprs: []clause.Expression{mark}}, []string{
+		"CASE WHEN " + current + "=" + name(after) + " THEN 0" +
+			" WHEN starts_with(" + current + "," + now + ") THEN " + markedByOther +
+			" ELSE " + unmarked + " END",
+		"set_config('outbox.row','',true)",
+	}
+}
+
+// identifying returns the columns that tell the rows of an upsert apart: those of the primary key
+// and the conflict target. before has the columns that hold their new values before the update.
+func (s *statement) identifying(readable []string) (before, after []any) {
+	on := s.onConflict()
+	for _, name := range readable {
+		column, excluded := clause.Column{Name: name}, clause.Column{Table: "excluded", Name: name}
+		if !s.stmt.Schema.FieldsByDBName[name].PrimaryKey && !slices.Contains(on.Columns, column) {
+			continue
+		}
+		assigns := func(a clause.Assignment) bool { return a.Column.Name == name }
+		if at := slices.IndexFunc(on.DoUpdates, assigns); at < 0 {
+			before, after = append(before, s.column(name)), append(after, s.column(name))
+		} else if from, _ := on.DoUpdates[at].Value.(clause.Column); from == excluded {
+			before, after = append(before, excluded), append(after, s.column(name))
+		}
+	}
+	return before, after
 }
 
 // explain adds the way out to the error with which Citus refuses the marks.
@@ -183,7 +221,9 @@ func (s *statement) noteInserted(up upsert, found, marks *table) error {
 	on := s.onConflict()
 	all := len(rows) >= len(s.inserted(nil))
 	if !all && !on.DoNothing && len(on.Where.Exprs) == 0 && !s.modified("IGNORE") {
-		return errCount
+		if err := s.checkSkipped(); err != nil {
+			return err
+		}
 	}
 	for i, row := range rows {
 		model := s.passed[row.key]
@@ -191,7 +231,12 @@ func (s *statement) noteInserted(up upsert, found, marks *table) error {
 			model = s.models[i]
 		}
 		op := Create
-		marked := len(up.marks) > 0 && text(marks.rows[i][0]) != "1"
+		mark := unmarked
+		if len(up.marks) > 0 {
+			mark = text(marks.rows[i][0])
+		}
+		// If no row was skipped, the mark is this row's, and a trigger has changed its key.
+		marked := mark != unmarked && (all || mark != markedByOther)
 		if marked || created != nil && !created[row.key] {
 			op = Update
 		}
@@ -202,6 +247,23 @@ func (s *statement) noteInserted(up upsert, found, marks *table) error {
 		s.addRow(row, model, op)
 	}
 	return nil
+}
+
+// checkSkipped returns errCount unless the rows that an INSERT has not returned can only be updates
+// that a trigger has skipped. A trigger before an insert may have put them into another table.
+func (s *statement) checkSkipped() error {
+	if s.db.Name() != "postgres" || !s.has("ON CONFLICT") {
+		return errCount
+	}
+	const beforeUpdate, beforeInsert = "tgtype & 19 = 19", "tgtype & 7 = 7" // both for each row
+	found, err := s.read(`SELECT 1 FROM pg_trigger, to_regclass(?) own
+		WHERE tgrelid = own OR tgrelid IN (SELECT relid FROM pg_partition_tree(own))
+		HAVING bool_or(`+beforeUpdate+`) AND NOT bool_or(`+beforeInsert+`)`,
+		firstName.FindString(s.tables()))
+	if err == nil && len(found.rows) == 0 {
+		return errCount
+	}
+	return err
 }
 
 // text returns a string or a number of a driver as a string.

@@ -17,8 +17,9 @@ const behindAfter = 5 * time.Minute
 // Describe returns the text of outbox.Explain for r. now is the database's time. table is the name
 // to pass to the outbox command, or empty for the default table.
 func Describe(s *store.Store, db *gorm.DB, table string, r Record, now time.Time) (string, error) {
-	if r.DueBeforeHold != nil && r.DueAt.After(now) {
-		r.DueAt = *r.DueBeforeHold
+	if r.Status == policy.StatusPending && r.DueBeforeHold != nil && r.DueAt.After(now) {
+		turn := r.DueAt
+		r.DueAt, r.turn = *r.DueBeforeHold, &turn
 	}
 	why := r.reason(now)
 	if r.Status.Dead() && r.RedactedAt == nil && !r.replaced() {
@@ -40,19 +41,43 @@ func Describe(s *store.Store, db *gorm.DB, table string, r Record, now time.Time
 			return fmt.Sprintf("Record %d of topic %s %s.", r.ID, r.Topic, why), nil
 		}
 	}
-	held, err := explainHold(s, db, r)
+	delay, err := explainDelay(s, db, r, now)
 	if err != nil {
 		return "", err
 	}
-	why += held
-	if r.claimable(now) && held == "" {
-		services, err := s.Services(db, []string{r.Topic})
+	return fmt.Sprintf("Record %d of topic %s %s%s.%s",
+		r.ID, r.Topic, why, delay, r.explainHistory()), nil
+}
+
+// explainDelay explains what keeps an unfinished record from being claimed, or returns "".
+func explainDelay(s *store.Store, db *gorm.DB, r Record, now time.Time) (string, error) {
+	var lanes []store.Lane
+	var err error
+	if r.Status == policy.StatusPending {
+		lanes, err = s.Lanes(db.Statement.Context, db)
+	}
+	if held := explainHold(lanes, r); err != nil || held != "" || !r.claimable(now) {
+		return held, err
+	}
+	services, err := s.Services(db, []string{r.Topic})
+	if err != nil {
+		return "", err
+	}
+	service := services[r.Topic]
+	limit := explainTenantLimit(lanes, r)
+	if limit == "" {
+		rate, err := s.RecentRate(db, r.Topic, behindAfter)
 		if err != nil {
 			return "", err
 		}
-		why += whyUnclaimed(services[r.Topic], now.Sub(r.DueAt), now)
+		if rate > 0 {
+			limit = "; its topic is limited to " + perSecond(rate)
+		}
 	}
-	return fmt.Sprintf("Record %d of topic %s %s.%s", r.ID, r.Topic, why, r.explainHistory()), nil
+	if limit != "" && !service.Unserved {
+		return limit, nil
+	}
+	return limit + whyUnclaimed(service, now.Sub(r.DueAt), now), nil
 }
 
 // behind explains that a record waits for the first record of its ordering key.
@@ -106,13 +131,31 @@ func whyUnclaimed(s store.Service, due time.Duration, now time.Time) string {
 	}
 }
 
-// explainHold explains why a pending record is held, or returns "" if neither its topic nor its
-// tenant is.
-func explainHold(s *store.Store, db *gorm.DB, r Record) (string, error) {
-	if r.Status != policy.StatusPending {
-		return "", nil
+// explainTenantLimit explains the limit on the tenant of a due record, or returns "" if none is
+// known. A limit in a TopicConfig shows only in the records that it has postponed.
+func explainTenantLimit(lanes []store.Lane, r Record) string {
+	for _, l := range lanes {
+		if !l.Rated || l.Topic != r.Topic || l.Tenant != r.TenantID {
+			continue
+		}
+		limit := "; its tenant is limited to " + perSecond(l.Rate) + note(l.Note)
+		if r.turn != nil {
+			limit += ", and its next turn is at " + at(r.turn)
+		}
+		return limit
 	}
-	lanes, err := s.Lanes(db.Statement.Context, db)
+	if r.turn != nil {
+		return "; a per-tenant limit or an earlier hold has postponed it until " + at(r.turn)
+	}
+	return ""
+}
+
+func perSecond(rate float64) string {
+	return strconv.FormatFloat(rate, 'f', -1, 64) + " per second"
+}
+
+// explainHold explains why a record is held, or returns "" if none of its lanes is.
+func explainHold(lanes []store.Lane, r Record) string {
 	for _, l := range lanes {
 		reason, until := l.Hold()
 		if !l.Held() || l.Topic != r.Topic || l.Tenant != "" && l.Tenant != r.TenantID ||
@@ -126,9 +169,9 @@ func explainHold(s *store.Store, db *gorm.DB, r Record) (string, error) {
 		case l.Type != "":
 			lane = "its type"
 		}
-		return "; " + lane + " is " + holds[reason] + note(l.Note) + end(until), nil
+		return "; " + lane + " is " + holds[reason] + note(l.Note) + end(until)
 	}
-	return "", err
+	return ""
 }
 
 // holds describes each reason for a hold.

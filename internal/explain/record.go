@@ -27,6 +27,8 @@ type Record struct {
 	DueAt                                               time.Time  // next attempt
 	DueBeforeHold, ExpiresAt, LeasedUntil, FailingSince *time.Time // while unfinished
 	SentAt, DeadAt, ReportAt, RedactedAt                *time.Time // once finished
+
+	turn *time.Time // if a hold or a limit has postponed it: when it is claimed again
 }
 
 // Attempt is an outbox.PastAttempt.
@@ -107,6 +109,8 @@ func (r Record) reasonPending(now time.Time) string {
 			r.Attempts+1, r.MaxAttempts, due, r.failing(), r.lastError())
 	case r.DueAt.After(now):
 		return "is not due until " + due + r.lastError()
+	case r.turn != nil:
+		return "has been due since " + due + r.lastError()
 	default:
 		return fmt.Sprintf("has been due since %s and is waiting for a processor to claim it%s",
 			due, r.lastError())

@@ -3,6 +3,7 @@ package operation
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,12 +12,8 @@ import (
 	"gorm.io/gorm"
 )
 
-const (
-	// beatEvery is how often a running operation records its progress.
-	beatEvery = time.Second
-	// finalTimeout limits the final write of an operation, whose context may be cancelled.
-	finalTimeout = 5 * time.Second
-)
+// beatEvery is how often a running operation records its progress.
+const beatEvery = time.Second
 
 // Run calls do for the operation with the given id, and records its progress and result. It returns
 // the results of do and the final state, which is an outbox.OperationState.
@@ -33,14 +30,15 @@ func Run(
 	switch {
 	case err == nil:
 		state = "finished"
-	case ctx.Err() != nil:
+	case errors.As(err, new(store.RemainError)),
+		ctx.Err() != nil && !errors.Is(err, store.ErrUncounted):
 		state = "stopped"
 	default:
 		state = "failed"
 	}
 	cancel()
 	beating.Wait()
-	final, stop := context.WithTimeout(context.WithoutCancel(parent), finalTimeout)
+	final, stop := context.WithTimeout(context.WithoutCancel(parent), store.StopGrace)
 	defer stop()
 	// If this write fails, the operation is later reported as lost.
 	_, _ = s.UpdateOperation(db.WithContext(final), id, n, state)

@@ -26,6 +26,7 @@ func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
 		call          int64
 		timeout       time.Duration
 		held, failing bool
+		due           int64 // the same for messages that failed in one call; see retryTogether
 	}
 	open := map[kind]int{} // the batch that the next claim of a kind joins
 	for i, c := range claims {
@@ -33,13 +34,20 @@ func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
 			batches = append(batches, claims[i:i+1:i+1])
 			continue
 		}
-		k := kind{"", c.Call, c.settings.Timeout, c.blocked || c.wait > 0, batch.Failing(c.Claim)}
+		k := kind{
+			call: c.Call, timeout: c.settings.Timeout,
+			held: c.blocked || c.wait > 0, failing: batch.Failing(c.Claim),
+		}
+		if batch.TimedOut(c.Claim) {
+			k.due = c.DueAt.UnixMicro()
+		}
 		if b.Group != nil {
 			k.group = b.Group(c.Claim)
 		}
 		at, found := open[k]
 		if !found || len(batches[at]) == b.Size {
-			at, open[k] = len(batches), len(batches)
+			at = len(batches)
+			open[k] = at
 			batches = append(batches, nil)
 		}
 		batches[at] = append(batches[at], c)
@@ -49,7 +57,10 @@ func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
 
 // callBatch calls a transport that takes batches, several times if a bad message must be found.
 func (a *attempt) callBatch() []Verdict {
-	b := batch.Sender{Send: a.sendPart, AtMostOnce: a.pool.atMostOnce, Keyed: a.pool.keyed}
+	b := batch.Sender{
+		Send: a.sendPart, AtMostOnce: a.pool.atMostOnce, Keyed: a.pool.keyed,
+		ProviderWorks: a.providerWorks(),
+	}
 	claims := make([]*store.Claim, len(a.claims))
 	for i, c := range a.claims {
 		claims[i] = c.Claim
@@ -57,7 +68,7 @@ func (a *attempt) callBatch() []Verdict {
 	verdicts := make([]Verdict, len(claims))
 	failed := map[int][]*Verdict{}
 	for i, r := range b.Deliver(&a.limited, claims) {
-		verdicts[i] = a.sender.verdict(&a.limited, a.claims[i], r.ExternalID, r.Err)
+		verdicts[i] = a.verdict(a.claims[i], r.ExternalID, r.Err)
 		if r.Call != 0 {
 			failed[r.Call] = append(failed[r.Call], &verdicts[i])
 		}
@@ -68,11 +79,37 @@ func (a *attempt) callBatch() []Verdict {
 	return verdicts
 }
 
+// providerWorks reports whether the provider has accepted a message since the previous attempt of
+// each claim.
+func (a *attempt) providerWorks() bool {
+	streak := a.executor.streaks[a.claims[0].Topic]
+	return !slices.ContainsFunc(a.claims, func(c *claim) bool {
+		return !c.othersSent && !streak.acceptedSince(c)
+	})
+}
+
+// checkOthersSent sets othersSent in the claims of failing batches, from the counts by minute. A
+// job that a scheduler has just started has no success of its own to go by. After an error, the
+// batch sends a sample instead.
+func (c *claimer) checkOthersSent(ctx context.Context, topic string, claims []*claim) {
+	failing := func(f *claim) bool { return f.LastFailure != nil && batch.Failing(f.Claim) }
+	if c.pool.batching.Size == 0 || !slices.ContainsFunc(claims, failing) {
+		return
+	}
+	ctx, cancel := c.shared.statementContext(ctx)
+	defer cancel()
+	age, found, _ := c.shared.store.SinceLastSent(ctx, topic)
+	for _, f := range claims {
+		began := age + minutesInterval + f.settings.Timeout // a count is written that much later
+		f.othersSent = found && failing(f) && began < f.LastFailure.Age
+	}
+}
+
 // sendPart makes one call. It has a goroutine of its own, so that the search for a bad message
 // continues after a runtime.Goexit.
 func (a *attempt) sendPart(ctx context.Context, cs []*store.Claim) (rs []batch.Result, err error) {
 	done := make(chan error)
-	go a.sender.protect(ctx, cs[0], "transport", func() {
+	go a.executor.protect(ctx, cs[0], "transport", func() {
 		rs, err = a.shared.cfg.SendBatch(ctx, cs)
 	}, func(stopped error) { done <- stopped })
 	if stopped := <-done; stopped != nil {
@@ -82,11 +119,11 @@ func (a *attempt) sendPart(ctx context.Context, cs []*store.Claim) (rs []batch.R
 }
 
 // judgeAll returns the verdicts on messages whose transport has not returned. err is our own.
-func (s *sender) judgeAll(claims []*claim, err error) []Verdict {
+func (e *executor) judgeAll(claims []*claim, err error) []Verdict {
 	verdicts := make([]Verdict, len(claims))
 	together := make([]*Verdict, len(claims))
 	for i, c := range claims {
-		verdicts[i] = s.judge(c, "", err)
+		verdicts[i] = e.judge(c, "", err)
 		together[i] = &verdicts[i]
 	}
 	if len(claims) > 1 {
@@ -95,7 +132,7 @@ func (s *sender) judgeAll(claims []*claim, err error) []Verdict {
 	return verdicts
 }
 
-// apart is the range of the random times by which workers of earlier releases tell calls apart.
+// apart is the range of the random delay by which workers of 0.2 and earlier tell calls apart.
 const apart = 100 * time.Millisecond
 
 // retryTogether makes messages that failed in one call due at the same time, so that their retry
@@ -120,18 +157,19 @@ func retryTogether(verdicts []*Verdict) {
 // its messages is a probe, the call is. Without a wait, its due messages would be claimed and
 // released all the time. The wait grows with the age of the call, and is random, so that next time
 // one worker finds all of them.
-func (k *courier) holdTogether(call []*claim) (held bool) {
+func (s *sender) holdTogether(call []*claim) (held bool) {
 	probes := lanes.Fences{}
 	for _, c := range call {
 		maps.Copy(probes, c.probes)
 	}
 	held = slices.ContainsFunc(call, func(c *claim) bool {
-		return c.Partial || !k.shared.lanes.Allow(c.Claim, probes)
+		return c.Partial || !s.shared.lanes.Allow(c.Claim, probes)
 	})
 	wait := min(max(call[0].DueAt.Sub(call[0].UnknownSince)/10, time.Second), 30*time.Second)
 	wait += rand.N(wait)
 	for _, c := range call {
-		if c.probes = probes; held {
+		c.probes = probes
+		if held {
 			c.wait = wait
 		}
 	}
@@ -139,7 +177,7 @@ func (k *courier) holdTogether(call []*claim) (held bool) {
 }
 
 // waitTogether makes all messages of a repeated call wait if one of them is left out and must be
-// retried. The others lose no attempt. A message that has ended delays nothing.
+// retried. The others lose no attempt. A finished message delays nothing.
 func waitTogether(call []*claim) {
 	var longest Verdict
 	for _, c := range call {
@@ -147,10 +185,12 @@ func waitTogether(call []*claim) {
 			longest = *c.unsent
 		}
 	}
-	longest.Unattempted, longest.Text = true, ""
+	longest.Unattempted = true
+	longest.Text = ""
 	for _, c := range call {
 		if c.unsent != nil {
-			c.unsent.Delay, c.unsent.until = longest.Delay, longest.until
+			c.unsent.Delay = longest.Delay
+			c.unsent.until = longest.until
 		} else if longest.Delay > 0 {
 			c.unsent = &longest
 		}

@@ -151,7 +151,7 @@ func TestADeferralLastsUntilTheWorkersClockAgrees(t *testing.T) {
 	}{
 		"first": {-time.Hour, deferral, true}, "again": {0, time.Minute, false}, "later": {time.Second, time.Minute, false},
 	} {
-		o := w.sender.outcome(v, &claim{Claim: &store.Claim{Topic: "orders", DueAt: until.Add(tt.due)}})
+		o := w.executor.outcome(v, &claim{Claim: &store.Claim{Topic: "orders", DueAt: until.Add(tt.due)}})
 		require.Equal(t, tt.delay.Microseconds(), *o.Delay, name)
 		require.Equal(t, tt.exact, o.Until != nil, name)
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // deadline is the context of an attempt. It behaves like context.WithDeadline, but creates that
-// context and its timer only when somebody waits for it, or asks after its end.
+// context and its timer only when Done is called, or when it is used after its deadline.
 type deadline struct {
 	parent context.Context
 	at     time.Time
@@ -36,7 +36,7 @@ func (d *deadline) Err() error { return d.current(false).Err() }
 // goroutine for a derived context.
 func (d *deadline) Value(key any) any { return d.current(false).Value(key) }
 
-// current returns inner, or the parent as long as that gives the same answers.
+// current returns inner, or the parent as long as that gives the same results.
 func (d *deadline) current(waits bool) context.Context {
 	d.mu.Lock()
 	defer d.mu.Unlock()

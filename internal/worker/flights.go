@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// flights are the records that a transport of this process is delivering. One timer watches all of
-// them, because nearly every call returns in time.
+// flights tracks the records that transports of this process are delivering. One timer watches all
+// of them, because nearly every call returns in time.
 type flights struct {
 	mu    sync.Mutex
 	byID  map[int64]flight
@@ -33,8 +33,9 @@ func (s *flights) add(claims []*claim, f flight) (running []*claim) {
 		return running
 	}
 	s.watch(f)
-	for _, c := range claims {
-		s.byID[c.ID], f = f, flight{} // the first stands for the call
+	s.byID[claims[0].ID] = f // only the first record of a call is watched
+	for _, c := range claims[1:] {
+		s.byID[c.ID] = flight{}
 	}
 	return nil
 }

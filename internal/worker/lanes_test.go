@@ -145,8 +145,8 @@ func TestAWaitIsObeyedByEveryWorker(t *testing.T) {
 	})
 }
 
-// The provider accepts fifty messages a second. Those that it refuses do not wait for their backoff,
-// which begins at half a minute.
+// The provider accepts fifty messages a second. Those that it refuses do not wait for their
+// backoff, which begins at half a minute.
 func TestRefusedMessagesFollowSoonAfterTheHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeStore()
@@ -208,7 +208,8 @@ func TestABreakerSparesMessagesAnOutage(t *testing.T) {
 	})
 }
 
-// A worker that is woken for new messages polls rarely. A short hold is over when it ends all the same.
+// A worker that is woken for new messages polls rarely. A short hold is over when it ends all the
+// same.
 func TestAHoldEndsOnTimeHoweverRarelyAWorkerPolls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeStore()
@@ -261,7 +262,7 @@ func TestExpiredMessagesDoNotDelayTheProbe(t *testing.T) {
 		f.add("orders", 3000)
 		f.setLane(store.Lane{
 			LaneID: store.LaneID{Topic: "orders"}, Fence: "one",
-			Lane: policy.Lane{Reason: policy.HoldBreakerOpen, Failures: 10, Opened: 1},
+			Lane: policy.Lane{Reason: policy.HoldBreakerOpen, Failures: 10, Opened: 4}, // the oldest is the probe
 		})
 		cfg := testConfig()
 		cfg.Topics["orders"] = Topic{Breaker: policy.Breaker{Failures: 10}.WithDefaults()}
@@ -313,7 +314,7 @@ func TestLanesCostAnIdleWorkerNothing(t *testing.T) {
 		f := newFakeStore()
 		runWorker(t, testConfig(), f)
 		elapse(time.Minute)
-		require.Zero(t, f.looks)
+		require.Zero(t, f.laneReads)
 		require.LessOrEqual(t, f.questions()+len(f.requests()), 602)
 	})
 }

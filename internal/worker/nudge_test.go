@@ -16,7 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// shop is an application with a worker in its process, whose polls are too rare to explain anything.
+// shop is an application with a worker in its process, whose polls are too rare to explain
+// anything.
 type shop struct {
 	*fakeStore
 	notifier wakeup.Notifier

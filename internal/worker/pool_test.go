@@ -3,9 +3,13 @@
 package worker
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 )
 
@@ -89,4 +93,32 @@ func TestPoolsKeepTopicsApartThatNeedIt(t *testing.T) {
 	}
 	require.Len(t, pools, 4)
 	require.Equal(t, map[string]int{"a": 20, "b": 3, "c": 20, "d": 2, "e": 20}, sizes)
+}
+
+// The average of the fast messages makes one worker claim all the slow ones.
+func TestAWorkerHandsBackWhatItIsTooSlowFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, cfg := newFakeStore(), testConfig()
+		cfg.Concurrency = 10
+		cfg.Settings.BatchSize = 0
+		cfg.Settings.Lease = 10 * time.Minute
+		cfg.Settings.Topics["orders"] = TopicSettings{Timeout: 20 * time.Second}
+		cfg.Send = func(_ context.Context, c *store.Claim) (string, error) {
+			if c.ID > 50 {
+				time.Sleep(5 * time.Second)
+			}
+			return "", nil
+		}
+		f.add("orders", 50)
+		runWorker(t, cfg, f)
+		elapse(2 * time.Second)
+		f.add("orders", 200)
+		elapse(2 * time.Second)
+		require.Equal(t, 200, f.count(policy.StatusProcessing))
+		for range 4 {
+			runWorker(t, cfg, f)
+		}
+		elapse(30 * time.Second)
+		require.Equal(t, 250, f.count(policy.StatusSent), "one worker needs 100 seconds")
+	})
 }

@@ -4,6 +4,7 @@ package worker
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -91,52 +92,92 @@ func TestALargeBacklogComesBackOneAfterAnother(t *testing.T) {
 		f.setRate("flood", 1)
 		w := runWorker(t, testConfig(), f)
 		elapse(5 * time.Second)
-		before := w.Totals().Claimed
+		// While the queue grows to its length, 17, 7 and 4 % more come back. The places in it are
+		// random, with a standard deviation of 1 %.
+		for _, tolerance := range []float64{0.22, 0.12, 0.09} {
+			before := w.Totals().Claimed
+			elapse(10 * time.Second)
+			require.InEpsilon(t, 10*returnsPerSecond, w.Totals().Claimed-before, tolerance)
+		}
+	})
+}
+
+// slowedFlood starts a worker for a tenant whose waiting messages are spread over minutes.
+func slowedFlood(t *testing.T) *fakeStore {
+	f, cfg := newFakeStore(), testConfig()
+	f.latency = time.Millisecond
+	f.addTenant("flood", 2000, 0)
+	f.setRate("flood", 1)
+	cfg.Topics["orders"] = Topic{Rate: policy.Rate{PerSecond: 20}}
+	runWorker(t, cfg, f)
+	elapse(20 * time.Second)
+	return f
+}
+
+// change changes each pending record.
+func (f *fakeStore) change(change func(*fakeRecord)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, r := range f.records {
+		if r.status == policy.StatusPending {
+			change(r)
+		}
+	}
+}
+
+func TestARaisedRateTakesEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := slowedFlood(t)
+		before := f.sentBy("flood")
+		f.setRate("flood", 5)
+		f.change(func(r *fakeRecord) { r.DueAt = time.Now() }) // as SetRate does
+		elapse(20 * time.Second)
+		require.Greater(t, f.sentBy("flood")-before, 70, "of at most 100")
+	})
+}
+
+func TestNewMessagesDoNotWaitBehindACancelledBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := slowedFlood(t)
+		f.change(func(r *fakeRecord) { r.status = policy.StatusCancelled })
 		elapse(10 * time.Second)
-		require.InEpsilon(t, 10*returnsPerSecond, w.Totals().Claimed-before, 0.05)
+		f.change(func(r *fakeRecord) { r.status = policy.StatusCancelled }) // those that were in flight
+		before := f.sentBy("flood")
+		f.addTenant("flood", 20, 0)
+		elapse(25 * time.Second)
+		require.Equal(t, 20, f.sentBy("flood")-before)
 	})
 }
 
-// Under an old transaction, a claim from the oldest record reads all that has finished since.
-func TestRoundsContinueAtTheFloor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeStore()
-		f.add("orders", 50)
-		cfg := testConfig()
-		cfg.Settings.BatchSize = 10
-		cfg.Send = func(_ context.Context, c *store.Claim) (string, error) {
-			if c.ID == 50 {
-				f.addKeyed("late", 1)
-			}
-			return "", nil
-		}
-		round := New(cfg.complete(), f).Rounds()
-		for range 5 {
-			require.Equal(t, 10, round(t.Context()).Sent)
-		}
-		for _, r := range f.requests()[1:] {
-			require.NotZero(t, r.From)
-		}
-		require.Equal(t, 1, round(t.Context()).Sent, "an empty round looks at everything again")
-		require.Zero(t, round(t.Context()).Claimed)
-	})
-}
-
-// The hold ends after the claim that it has stopped, and before the caller asks why.
-func TestAHoldThatHasJustEndedIsADelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeStore()
-		f.add("orders", 1)
-		f.setLane(store.Lane{
-			LaneID: store.LaneID{Topic: "orders"}, Lane: policy.Lane{Reason: policy.HoldRateLimited, Left: time.Second},
+// Claims take their tokens before they wait for a sender.
+func TestARateHoldsAfterTheSendersStall(t *testing.T) {
+	for name, topic := range map[string]Topic{
+		"of the topic":            {Rate: policy.Rate{PerSecond: 10}},
+		"of a tenant":             {Rate: policy.Rate{PerSecond: 10, PerTenant: true}},
+		"with a limit per tenant": {Rate: policy.Rate{PerSecond: 10}, PerTenant: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, cfg := newFakeStore(), testConfig()
+				f.addTenant("acme", 500, 0)
+				cfg.Topics["orders"] = topic
+				cfg.Settings.Topics["orders"] = TopicSettings{Timeout: 20 * time.Second}
+				hangs, recovers := time.Now().Add(5*time.Second), time.Now().Add(20*time.Second)
+				var started atomic.Int64
+				cfg.Send = func(context.Context, *store.Claim) (string, error) {
+					started.Add(1)
+					if time.Now().After(hangs) {
+						time.Sleep(time.Until(recovers))
+					}
+					passTime(10 * time.Millisecond)
+					return "", nil
+				}
+				runWorker(t, cfg, f)
+				elapse(time.Until(recovers))
+				before := started.Load()
+				elapse(time.Second)
+				require.InDelta(t, 10, started.Load()-before, 5)
+			})
 		})
-		w, began := New(testConfig().complete(), f), time.Now()
-		require.Zero(t, w.RunOnce(t.Context()).Claimed)
-		elapse(2 * time.Second)
-		_, wait := w.Delays(began)
-		require.Positive(t, wait)
-		held, wait := w.Delays(time.Now())
-		require.False(t, held)
-		require.Zero(t, wait)
-	})
+	}
 }

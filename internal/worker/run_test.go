@@ -105,7 +105,7 @@ func TestClaimsOfARound(t *testing.T) {
 func TestCapacityIsFoundWithoutASignal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
-		c := New(cfg.complete(), newFakeStore()).begin(t.Context(), func(p *pool) int { return p.size })
+		c := New(cfg.complete(), newFakeStore()).begin(t.Context(), allSenders, nil)
 		defer c.finish()
 		l := c.pipelines[0]
 		l.reserved.Store(MaxBatchSize)

@@ -15,8 +15,8 @@ type source struct {
 	since   time.Time // only for lookBack: the records due from this time
 	until   time.Time // to that one
 
-	// took, if set, receives the duration of the claim. It stays as it is if none was allowed.
-	took *time.Duration
+	// refill, if set, receives the time until the next token if the rate of the topic has none.
+	refill *time.Duration
 }
 
 func (s source) compare(other source) int {
@@ -29,8 +29,8 @@ func (s source) compare(other source) int {
 	return cmp.Compare(s.topic, other.topic)
 }
 
-// rotation remembers with which source the next round begins, so that each has its turn, however
-// few records a round can take.
+// rotation remembers which source the next round begins with, so that every source gets its turn
+// even if rounds are small.
 type rotation struct {
 	mu   sync.Mutex
 	next source

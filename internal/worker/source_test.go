@@ -68,3 +68,24 @@ func TestMessagesWithAndWithoutKeysTakeTurns(t *testing.T) {
 		require.Less(t, keyed, 160)
 	})
 }
+
+// The first claim of a round would take all tokens.
+func TestMessagesWithAndWithoutKeysShareARate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeStore()
+		f.add("orders", 200)
+		f.addKeyed("a", 200)
+		cfg := testConfig()
+		cfg.Topics["orders"] = Topic{Rate: policy.Rate{PerSecond: 5, Burst: 1}}
+		runWorker(t, cfg, f)
+		elapse(20 * time.Second)
+		sent := map[bool]int{}
+		for _, r := range f.snapshot() {
+			if r.status == policy.StatusSent {
+				sent[r.OrderingKey != ""]++
+			}
+		}
+		require.Greater(t, sent[true], 30)
+		require.Greater(t, sent[false], 30)
+	})
+}

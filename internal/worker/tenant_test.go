@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// tenantLog is a transport that notes how many messages of each tenant it sends at the same time, when
-// the last one of each tenant ended, and the order within each ordering key.
+// tenantLog is a transport that notes how many messages of each tenant it sends at the same time,
+// when the last one of each tenant ended, and the order within each ordering key.
 type tenantLog struct {
 	mu       sync.Mutex
 	work     time.Duration
@@ -52,6 +52,8 @@ func (l *tenantLog) send(_ context.Context, c *store.Claim) (string, error) {
 func (f *fakeStore) addTenant(tenant string, n, keys int) {
 	from := len(f.records)
 	f.add("orders", n)
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for id := from + 1; id <= from+n; id++ {
 		f.records[int64(id)].TenantID = tenant
 		if keys > 0 {
@@ -60,9 +62,9 @@ func (f *fakeStore) addTenant(tenant string, n, keys int) {
 	}
 }
 
-// A tenant with a backlog uses all that it may, and no more. The messages of another tenant behind the
-// backlog hardly wait.
-func TestC192_ATenantHasSoManyMessagesInFlight(t *testing.T) {
+// A tenant with a backlog uses all that it may, and no more. The messages of another tenant behind
+// the backlog hardly wait.
+func TestATenantHasSoManyMessagesInFlight(t *testing.T) {
 	for name, tt := range map[string]struct {
 		topic Topic
 		work  time.Duration
@@ -107,8 +109,8 @@ func TestC192_ATenantHasSoManyMessagesInFlight(t *testing.T) {
 	}
 }
 
-// The provider of a tenant is slow for a while, and then fast. The messages that could not be sent in
-// the meantime follow within seconds.
+// The provider of a tenant is slow for a while, and then fast. The messages that could not be sent
+// in the meantime follow within seconds.
 func TestATenantIsFastAgainWhenItsProviderIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeStore()
@@ -156,9 +158,9 @@ func TestMessagesThatWaitForTheirTenantAreReleasedAtOnce(t *testing.T) {
 	})
 }
 
-// Run and RunOnce at the same time share the limit. A transport that ignores its context, or ends its
-// goroutine, does not keep its slot.
-func TestC192_TheLimitOfATenantIsThatOfTheWorker(t *testing.T) {
+// Run and RunOnce at the same time share the limit. A transport that ignores its context, or ends
+// its goroutine, does not keep its slot.
+func TestTheLimitOfATenantIsThatOfTheWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeStore()
 		f.addTenant("big", 300, 0)

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// longWalk is a table with so many scheduled ordering keys or tenants that a lap takes 100 steps of
-// 20 ms.
+// longWalk is a table with so many scheduled ordering keys or tenants that a pass takes 100 steps
+// of 20 ms.
 type longWalk struct {
 	*fakeStore
 	cfg Config
@@ -47,7 +47,7 @@ func (w longWalk) enqueue(customer string, delay time.Duration) {
 	}
 }
 
-// requireSentWithinSteps adds messages at all phases of several laps.
+// requireSentWithinSteps adds messages at all phases of several passes.
 func (w longWalk) requireSentWithinSteps(t *testing.T, worker running, add func()) {
 	for range 50 {
 		sent := w.count(policy.StatusSent)
@@ -89,7 +89,7 @@ func TestASlowWalkRests(t *testing.T) {
 		w.enqueue("customer", -time.Minute)
 		worker.Nudge(time.Millisecond)
 		elapse(10 * time.Second)
-		require.Equal(t, 1, w.count(policy.StatusSent), "a lap follows the rest")
+		require.Equal(t, 1, w.count(policy.StatusSent), "a pass follows the rest")
 	})
 }
 
@@ -112,7 +112,7 @@ func TestAWalkDeliversWithoutItsOptionalIndex(t *testing.T) {
 }
 
 // A scheduler may start a new process for each call.
-func TestRunOnceFinishesItsLap(t *testing.T) {
+func TestRunOnceFinishesItsPass(t *testing.T) {
 	eachLongWalk(t, func(t *testing.T, w longWalk) {
 		w.enqueue("customer", 0)
 		require.Equal(t, Summary{Claimed: 1, Sent: 1}, New(w.cfg.complete(), w.fakeStore).RunOnce(t.Context()))
@@ -125,5 +125,12 @@ func TestAWalkEndsWhenItHasSeenEverything(t *testing.T) {
 	require.True(t, w.end("z", 0, "", 0), "the first keys may have more")
 	require.False(t, w.end("", 1, "", 0), "it has seen all")
 	require.True(t, w.end("", 0, "z", 0))
-	require.False(t, w.end("z", 0, "", 0), "the whole lap has found nothing")
+	require.False(t, w.end("z", 0, "", 0), "the whole pass has found nothing")
+}
+
+func TestAStepThatWaitedForALockCausesNoLongRest(t *testing.T) {
+	w := &walk{}
+	w.end("", 0, "", 10*time.Second)
+	_, rest := w.begin()
+	require.LessOrEqual(t, rest, 3*maxStepWork)
 }

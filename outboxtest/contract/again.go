@@ -18,6 +18,7 @@ var actionChecks = []check{
 	{"redact finds every form of an address", checkRedactMailbox},
 	{"redact follows copies and keeps keys", checkRedactCopiesAndKeys},
 	{"redact waits for a locked record", checkRedactLocked},
+	{"redact keeps the link to a copy in flight", checkRedactCopyInFlight},
 	{"send again copies no copies", checkSendAgainTwice},
 	{"a bounced message is sent to another address", checkSendAgainBounced},
 	{"purge obeys its limit", checkPurgeLimit},

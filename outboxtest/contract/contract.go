@@ -38,7 +38,7 @@ func Run(t *testing.T, open func(t *testing.T) *gorm.DB) {
 		{"minute", minuteChecks}, {"lane", laneChecks}, {"hold", holdChecks}, {"before", beforeChecks},
 		{"retention", retentionChecks},
 		{"message id", messageIDChecks}, {"route", routeChecks}, {"replace", replaceChecks},
-		{"dead letter", deadLetterChecks}, {"join", joinChecks},
+		{"dead letter", deadLetterChecks}, {"undelivered", undeliveredChecks}, {"join", joinChecks},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			for _, c := range part.checks {

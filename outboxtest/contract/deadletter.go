@@ -23,6 +23,7 @@ var deadLetterChecks = []check{
 	{"is retried alone, before retention", checkDeadLetterFails},
 	{"is shared by processors", checkDeadLetterShared},
 	{"starts when it is enabled", checkDeadLetterStart},
+	{"continues after the clock is set back", checkDeadLetterClock},
 }
 
 // fallBack is a DeadLetter function that enqueues a message on the topic sms.
@@ -142,7 +143,8 @@ func checkDeadLetterFails(t *testing.T, db *gorm.DB) {
 	}
 	require.Len(t, retain(), 4)
 
-	processAll(t, p)
+	requireSummary(t, outbox.Summary{Claimed: 1, Sent: 1, DeadLetterErrors: 3}, p.ProcessAll(t.Context()))
+	require.Equal(t, 3, p.Totals().DeadLetterErrors)
 	processAll(t, newProcessor(t, db, cfg))
 	require.Equal(t, []string{"works rejected"}, kinds(sms.Deliveries()))
 	require.EqualValues(t, 4, calls.Load(), "all processors wait before they retry")
@@ -212,5 +214,18 @@ func checkDeadLetterStart(t *testing.T, db *gorm.DB) {
 	require.Len(t, records(t, db), 2, "retention waits for no handler that is gone")
 	die("while it was removed", time.Hour)
 	processAll(t, newProcessor(t, db, cfg))
+	require.Equal(t, 1, sms.Count())
+}
+
+func checkDeadLetterClock(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	cfg, sms := withDeadLetter(fallBack)
+	processAll(t, newProcessor(t, db, cfg))
+	changeHandlers(t, db, values{"handled_until": time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)})
+	enqueue(t, db, mail("after the correction"))
+	kill(t, db)
+	for range 2 { // the first moves the position back
+		processAll(t, newProcessor(t, db, cfg))
+	}
 	require.Equal(t, 1, sms.Count())
 }

@@ -17,6 +17,9 @@ var failingChecks = []check{
 	{"messages are grouped by cause", checkFailingCauses},
 	{"ends with the message", checkFailingEnds},
 	{"blocks what is behind, which is not due", checkBlockedIsNotDue},
+	{"what waits for its key or its lane is not due", checkWaitingIsNotDue},
+	{"what is deferred or paused is not failing", checkSuspendedIsNotFailing},
+	{"a paused backlog does not hide the others", checkPausedBacklogHidesNothing},
 }
 
 // down is a provider that refuses everything.
@@ -162,4 +165,59 @@ func checkBlockedIsNotDue(t *testing.T, db *gorm.DB) {
 	backlog[0].OldestDue = 0
 	want.Recent = 0
 	require.Equal(t, []outbox.TopicStats{want}, backlog)
+}
+
+// backlogOf returns the statistics of the only topic.
+func backlogOf(t *testing.T, db *gorm.DB) outbox.TopicStats {
+	t.Helper()
+	backlog, err := outbox.Backlog(db)
+	require.NoError(t, err)
+	require.Len(t, backlog, 1)
+	return backlog[0]
+}
+
+func checkWaitingIsNotDue(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	first, ofTenant := ordered("k", "first"), mail("a")
+	first.Delay, ofTenant.TenantID = time.Hour, "acme"
+	all := ids(enqueue(t, db, first, ordered("k", "behind"), ofTenant,
+		mail("digest"), ordered("d", "digest"), ordered("d", "behind")))
+	change(t, db, values{"due_at": longAgo}, all[1:]...)
+	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: topic, TenantID: "acme"}, outbox.PauseOptions{}))
+	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: topic, Type: "digest"}, outbox.PauseOptions{}))
+	require.Equal(t, outbox.TopicStats{Topic: topic, Scheduled: 6, HeldTenants: 1}, backlogOf(t, db))
+
+	change(t, db, values{"due_at": time.Now().UTC().Add(-time.Hour)}, all[0])
+	stats := backlogOf(t, db)
+	require.EqualValues(t, 2, stats.Due)
+	require.InDelta(t, 1, stats.OldestDue.Hours(), 0.5, "no longer than the first of the key")
+}
+
+func checkSuspendedIsNotFailing(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	ofTenant := mail("a")
+	ofTenant.TenantID = "acme"
+	all := ids(enqueue(t, db, mail("deferred"), ofTenant, mail("digest"), mail("failing")))
+	change(t, db, values{"due_at": longAgo}, all[:3]...)
+	require.Equal(t, 4, once(t, db, configure(down)).Retried)
+	change(t, db, values{"last_error_category": "deferred"}, all[0])
+	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: topic, TenantID: "acme"}, outbox.PauseOptions{}))
+	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: topic, Type: "digest"}, outbox.PauseOptions{}))
+	stats := backlogOf(t, db)
+	require.EqualValues(t, 4, stats.Retrying)
+	require.EqualValues(t, 1, stats.Failing)
+	require.Equal(t, "network", stats.FailingCategory)
+	require.Less(t, stats.OldestFailing, time.Hour)
+}
+
+func checkPausedBacklogHidesNothing(t *testing.T, db *gorm.DB) {
+	install(t, db, outbox.Plugin{Fair: true})
+	flood, other := mail("flood"), mail("late")
+	flood.TenantID, other.TenantID = "acme", "other"
+	change(t, db, values{"due_at": longAgo}, ids(enqueue(t, db, flood, flood, flood, other))...)
+	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: topic, TenantID: "acme"}, outbox.PauseOptions{}))
+	stats, err := outbox.StatsUpTo(db, 2)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, stats[0].Due)
+	require.Greater(t, stats[0].OldestDue, 365*24*time.Hour)
 }

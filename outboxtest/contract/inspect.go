@@ -15,6 +15,7 @@ import (
 var inspectChecks = []check{
 	{"search finds what somebody knows", checkSearch},
 	{"stats count by topic", checkStats},
+	{"stats notice a topic that rejects its messages", checkRejecting},
 	{"failures group by cause", checkFailures},
 	{"list pages, newest first", checkList},
 	{"list follows the filter's index", checkListOrder},
@@ -63,6 +64,33 @@ func checkStats(t *testing.T, db *gorm.DB) {
 		_, err = outbox.StatsUpTo(db, limit)
 		require.ErrorIs(t, err, outbox.ErrInvalid)
 	}
+}
+
+func checkRejecting(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	rejecting := func() bool {
+		stats, err := outbox.Stats(db)
+		require.NoError(t, err)
+		return stats[0].Rejecting
+	}
+	all := ids(enqueue(t, db, mails(10)...))
+	broken := values{
+		"status": outbox.StatusRejected, "dead_at": gorm.Expr("created_at"),
+		"last_error_category": policy.CategoryTemplate,
+	}
+	change(t, db, broken, all[1:]...)
+	require.False(t, rejecting(), "nine messages")
+	change(t, db, broken, all[0])
+	require.True(t, rejecting(), "ten messages")
+	change(t, db, values{"last_error_category": policy.CategoryNumber}, all[0])
+	require.False(t, rejecting(), "one of them has a bad recipient")
+	change(t, db, broken, all[0])
+	change(t, db, values{"dead_at": longAgo}, all[0])
+	require.False(t, rejecting(), "one of them is old")
+	change(t, db, values{"status": outbox.StatusExpired, "last_error_category": nil}, all...)
+	require.False(t, rejecting(), "nine have expired lately")
+	change(t, db, values{"dead_at": gorm.Expr("created_at")}, all[0])
+	require.True(t, rejecting(), "ten have expired")
 }
 
 func checkFailures(t *testing.T, db *gorm.DB) {

@@ -253,6 +253,10 @@ func checkPauseInRound(t *testing.T, db *gorm.DB) {
 	enqueue(t, db, mails(5)...)
 	logger, held := watchLog(slog.LevelWarn)
 	rec := outboxtest.NewRecorder(outboxtest.Do(func(context.Context, outbox.Delivery) (string, error) {
+		select {
+		case <-held: // a warning at startup, for example about the database's settings
+		default:
+		}
 		pause(t, db, lane, outbox.PauseOptions{})
 		waitForLog(t, held)
 		return "", nil

@@ -58,12 +58,16 @@ func checkRedact(t *testing.T, db *gorm.DB) {
 
 func checkRedactMailbox(t *testing.T, db *gorm.DB) {
 	install(t, db)
-	others := []string{"axb@example.com", "Hana <ha_b@example.com>", "Al <axb@example.com>"}
-	for _, to := range append([]string{"a_b@example.com", "A_B@Example.com", "Ana <a_B@example.com>"}, others...) {
+	others := []string{"äxb@example.com", "Hana <hä_b@example.com>", `"ä_b@example.com" <al@example.com>`}
+	for _, to := range append([]string{"ä_b@example.com ", "Ä_B@Example.com", `Ana <"ä\_B"@example.com>`}, others...) {
 		enqueue(t, db, outbox.Message{Topic: topic, Recipient: to})
 	}
 	change(t, db, values{"status": "processing"}, records(t, db)[1].ID)
-	f := outbox.Filter{Recipient: "a_b@example.com"}
+	f := outbox.Filter{Recipient: "ä_b@example.com"}
+	enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: f.Recipient, Recipient: "bob@example.com"})
+	others = append(others, "bob@example.com")
+	found := must(outbox.Search(db, outbox.SearchOptions{Text: f.Recipient, Recipients: true}))(t)
+	require.Len(t, found.Records, 4, "three spellings and the key")
 	require.EqualValues(t, 2, must(outbox.Redact(db, outbox.CancelOptions{Filter: f}))(t))
 	require.Equal(t, outbox.Remainder{Sending: 1}, must(outbox.Remaining(db, f))(t))
 	for i, r := range records(t, db)[3:] {
@@ -89,6 +93,22 @@ func checkRedactCopiesAndKeys(t *testing.T, db *gorm.DB) {
 	require.Zero(t, must(outbox.Redrive(db, outbox.RedriveOptions{Filter: byID}))(t))
 	require.Zero(t, must(outbox.Stats(db))(t)[0].Rejected, "nobody has to look at it")
 	require.Zero(t, once(t, db, configure(outboxtest.NewRecorder())).Claimed)
+}
+
+// checkRedactCopyInFlight erases an address whose message is being sent again to another one. Only
+// the original leads to that copy.
+func checkRedactCopyInFlight(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	o := outbox.CancelOptions{Filter: outbox.Filter{Recipient: "ana@example.com"}}
+	enqueue(t, db, outbox.Message{Topic: topic, Recipient: o.Filter.Recipient})
+	once(t, db, configure(outboxtest.NewRecorder()))
+	must(outbox.SendAgain(db, outbox.RedriveOptions{Filter: o.Filter, NewRecipient: "ana@example.org"}))(t)
+	copied := records(t, db)[1].ID
+	change(t, db, values{"status": "processing"}, copied)
+	require.Zero(t, must(outbox.Redact(db, o))(t))
+	require.Equal(t, outbox.Remainder{Sending: 1, Ended: 1}, must(outbox.Remaining(db, o.Filter))(t))
+	change(t, db, values{"status": "pending"}, copied)
+	require.EqualValues(t, 2, must(outbox.Redact(db, o))(t))
 }
 
 func checkRedactLocked(t *testing.T, db *gorm.DB) {

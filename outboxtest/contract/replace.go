@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
@@ -16,6 +18,8 @@ import (
 var replaceChecks = []check{
 	{"sends only the latest of its kind", checkReplace},
 	{"is a debounce that cannot starve", checkReplaceKeepsDueTime},
+	{"leaves the newest due message of a debounced key", checkReplaceSparesDue},
+	{"passes a failure on", checkReplaceKeepsFailure},
 	{"leaves messages in flight and dead ones", checkReplaceInFlight},
 	{"is not undone by a repeated request", checkReplaceWithKeys},
 	{"keeps the latest message of racing transactions", checkReplaceRace},
@@ -84,6 +88,50 @@ func checkReplaceKeepsDueTime(t *testing.T, db *gorm.DB) {
 	require.Empty(t, deliverAll(t, db))
 	outboxtest.Elapse(t, db, time.Hour)
 	require.Equal(t, []string{"1"}, versions(deliverAll(t, db)))
+}
+
+func checkReplaceSparesDue(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	debounced := func(version int) outbox.Message {
+		m := update("price", version)
+		m.Delay = time.Minute
+		return m
+	}
+	for version := range 5 { // no processor is running
+		enqueue(t, db, debounced(version))
+		outboxtest.Elapse(t, db, time.Minute)
+	}
+	enqueue(t, db, debounced(5))
+	enqueue(t, db, debounced(6))
+	backlog, err := outbox.Backlog(db)
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, backlog[0].OldestDue, 4*time.Minute)
+	require.Equal(t, []string{"4"}, versions(deliverAll(t, db)))
+	outboxtest.Elapse(t, db, time.Minute)
+	require.Equal(t, []string{"6"}, versions(deliverAll(t, db)))
+}
+
+func checkReplaceKeepsFailure(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	down := configure(outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+		return "", &policy.Failure{Category: policy.CategoryNetwork, Code: "refused"}
+	}))
+	change(t, db, values{"due_at": longAgo}, enqueue(t, db, update("price", 0))[0].ID)
+	var id int64
+	for version := 1; version <= 3; version++ {
+		require.Equal(t, 1, once(t, db, down).Retried)
+		m := update("price", version)
+		m.IdempotencyKey = "v" + pad(version)
+		id = enqueue(t, db, m)[0].ID
+		require.True(t, longAgo.Equal(*cmp.Or(record(t, db, id).FailingSince, &time.Time{})))
+		backlog, err := outbox.Backlog(db)
+		require.NoError(t, err)
+		require.Greater(t, backlog[0].OldestFailing, 24*time.Hour)
+		require.Equal(t, "network/refused", backlog[0].FailingCategory+"/"+backlog[0].FailingCode)
+	}
+	require.Equal(t, []string{"3"}, versions(deliverAll(t, db)))
+	require.Nil(t, record(t, db, id).FailingSince)
+	require.Nil(t, record(t, db, enqueue(t, db, update("price", 4))[0].ID).FailingSince)
 }
 
 func checkReplaceInFlight(t *testing.T, db *gorm.DB) {

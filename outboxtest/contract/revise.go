@@ -17,6 +17,7 @@ var reviseChecks = []check{
 	{"corrects what waits or is dead, and nothing else", checkReviseStatuses},
 	{"a dead message is sent as revised after a redrive", checkReviseThenRedrive},
 	{"a revised message is no repeat to a provider", checkReviseProviderKey},
+	{"forgets the report about the old message", checkReviseForgetsReport},
 	{"is part of the transaction", checkReviseRollback},
 	{"refuses what enqueue refuses", checkReviseRefusals},
 	{"races with claims", checkReviseRace},
@@ -81,6 +82,20 @@ func checkReviseThenRedrive(t *testing.T, db *gorm.DB) {
 	requireSummary(t, outbox.Summary{Claimed: 1, Sent: 1}, once(t, db, configure(rec)))
 	require.Equal(t, "bea@example.test", rec.Deliveries()[0].Recipient)
 	require.Equal(t, receiptOf(record(t, db, id), false), enqueue(t, db, keyed("k", "again"))[0])
+}
+
+// checkReviseForgetsReport corrects an address that bounced after an attempt without a response.
+func checkReviseForgetsReport(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	id := enqueue(t, db, mail("one"))[0].ID
+	change(t, db, values{
+		"report_status": "bounced", "report_code": "550", "report_at": gorm.Expr("created_at"),
+	}, id)
+	require.True(t, revise(t, db, id, to("bea@example.test")))
+	r := record(t, db, id)
+	require.Nil(t, r.ReportStatus)
+	require.Nil(t, r.ReportCode)
+	require.Nil(t, r.ReportAt)
 }
 
 // checkReviseProviderKey revises a message between attempts with an unknown outcome.

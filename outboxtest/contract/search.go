@@ -43,6 +43,10 @@ func checkSearch(t *testing.T, db *gorm.DB) {
 		{outbox.SearchOptions{Text: "na@example.com", Recipients: true}, nil},
 		{outbox.SearchOptions{
 			Text: "ana@example.com", Recipients: true,
+			Filter: outbox.Filter{Recipient: "nobody@example.com"},
+		}, nil},
+		{outbox.SearchOptions{
+			Text: "ana@example.com", Recipients: true,
 			Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}},
 		}, both[:1]},
 		{outbox.SearchOptions{Filter: outbox.Filter{Recipient: "ana@example.com"}}, both[1:]},

@@ -42,9 +42,13 @@ func checkWorkerList(t *testing.T, db *gorm.DB) {
 	all := ids(enqueue(t, db, mails(2)...))
 	change(t, db, values{"due_at": longAgo})
 	require.False(t, must(outbox.Stats(db))(t)[0].Unserved)
-	dieLongAgo(t, db)
 	change(t, db, leased(1, "created_at"), all[0])
 	change(t, db, values{"leased_until": longAgo.AddDate(200, 0, 0), "updated_at": longAgo}, all[0])
+	require.Equal(t, []outbox.WorkerState{outbox.WorkerScheduled}, states(), "a job at work")
+	require.NoError(t, table.Plain(db).Table(workersTable(db)).Where("1 = 1").
+		UpdateColumn("seen_at", longAgo).Error)
+	require.Equal(t, []outbox.WorkerState{outbox.WorkerDead}, states(), "a job that was killed")
+	dieLongAgo(t, db)
 	dead := must(outbox.Workers(db))(t)[0]
 	require.Equal(t, outbox.WorkerDead, dead.State)
 	require.Equal(t, []string{topic}, dead.Topics)

@@ -26,7 +26,8 @@ import (
 var opened atomic.Int64
 
 // Open returns an empty in-memory SQLite database with the plugins installed, or outbox.Plugin{} if
-// none are given. The database is deleted when the test ends.
+// none are given. It creates their tables even with SkipMigrate, so a test can pass the plugin that
+// runs in production. The database is deleted when the test ends.
 //
 // To test code that calls db.Use itself, use [OpenEmpty]. On a database from Open, that call would
 // return gorm.ErrRegistered ("registered").
@@ -37,6 +38,7 @@ func Open(t testing.TB, plugins ...outbox.Plugin) *gorm.DB {
 		plugins = []outbox.Plugin{{}}
 	}
 	for _, p := range plugins {
+		p.SkipMigrate = false
 		require.NoError(t, db.Use(p))
 	}
 	return db

@@ -55,3 +55,8 @@ func TestOpenEmpty(t *testing.T) {
 	require.NoError(t, start(sqlitetest.OpenEmpty(t)))
 	require.ErrorIs(t, start(sqlitetest.Open(t)), gorm.ErrRegistered)
 }
+
+func TestOpenCreatesTheTablesOfAProductionPlugin(t *testing.T) {
+	db := sqlitetest.Open(t, outbox.Plugin{SkipMigrate: true})
+	require.True(t, db.Migrator().HasTable(outbox.DefaultTable))
+}

@@ -16,8 +16,8 @@ SELECT id, message_id FROM `outbox` WHERE id BETWEEN ? AND ?;
 -- name: allocateIDs
 SELECT CAST(UTC_TIMESTAMP(6) AS CHAR)
 ;
-DELETE r FROM JSON_TABLE(?, '$[*]' COLUMNS (id bigint PATH '$')) AS o
-STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.id;
+DELETE `outbox` FROM JSON_TABLE(?, '$[*]' COLUMNS (record_id bigint PATH '$')) AS o
+STRAIGHT_JOIN `outbox` FORCE INDEX (PRIMARY) ON id = o.record_id;
 
 -- name: releaseKey
 /*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */
@@ -60,86 +60,112 @@ SELECT t.topic, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, CASE
 	ORDER BY /*!80020 r.topic DESC, */ r.open_key DESC, r.id DESC LIMIT 1) IS NULL THEN 0 ELSE 2 END AS work
 FROM t HAVING work > 0;
 
+-- name: anyDue
+WITH due AS (
+	SELECT id FROM `outbox` FORCE INDEX (`outbox_due`)
+	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at >= ? AND due_at < ? AND due_at <= UTC_TIMESTAMP(6) AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+	ORDER BY due_at, id LIMIT 1
+)
+SELECT id FROM due;
+
 -- name: claim
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (`outbox_due`)
 WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
 ORDER BY due_at, id LIMIT @limit @locking;
 
 -- name: claim, at most once
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (`outbox_due`)
 WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
 ORDER BY due_at, id LIMIT @limit @locking;
 
 -- name: claim, with a paused type
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (`outbox_due`)
 WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
 ORDER BY due_at, id LIMIT @limit @locking;
 
 -- name: claim, until a time
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (`outbox_due`)
 WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	AND due_at <= UTC_TIMESTAMP(6) AND due_at < @until
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6)) AND due_at >= @from
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
 ORDER BY due_at, id LIMIT @limit @locking;
 
 -- name: claimIDs
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 @locking;
 
 -- name: claimIDs, at most once
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
+@locking;
+
+-- name: claimIDs, until a time
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
+	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
+	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
+	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
+FROM `outbox` FORCE INDEX (PRIMARY)
+WHERE id IN @ids AND due_at < @until AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 @locking;
 
 -- name: claimOrdered
@@ -151,7 +177,7 @@ SELECT open_key, id FROM `outbox` FORCE INDEX (`outbox_order`)
 WHERE topic = @topic AND open_key @operator @after AND open_key IN @keys ORDER BY open_key, id LIMIT @size;
 
 -- name: claimFair
-SELECT CAST(`tenant_id` AS CHAR), CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN id END FROM `outbox` FORCE INDEX (`outbox_due`)
+SELECT concat(`tenant_id`), CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN id END FROM `outbox` FORCE INDEX (`outbox_due`)
 WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` @operator @after
 ORDER BY `tenant_id`, due_at, id LIMIT @size;
 
@@ -160,7 +186,7 @@ UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
 		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
+		'$', JSON_OBJECT('at', concat(replace(UTC_TIMESTAMP(6), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
 		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	status = 'processing',
@@ -177,7 +203,7 @@ UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
 		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
+		'$', JSON_OBJECT('at', concat(replace(UTC_TIMESTAMP(6), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
 		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	blocks_key = CASE WHEN expires_at <= UTC_TIMESTAMP(6) THEN NULL WHEN @blocks THEN true END,
@@ -201,7 +227,7 @@ UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
 		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
+		'$', JSON_OBJECT('at', concat(replace(UTC_TIMESTAMP(6), ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
 		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
 	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
 	blocks_key = CASE WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN NULL WHEN @blocks THEN true END,
@@ -225,7 +251,7 @@ SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)));
 
 -- name: freeKeys, with a paused type
@@ -233,7 +259,7 @@ SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6));
@@ -245,42 +271,49 @@ WHERE f.id IN @ids AND f.id = (
 	WHERE r.topic = f.topic AND r.open_key = f.open_key ORDER BY r.id LIMIT 1);
 
 -- name: lockRuns
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
-	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END,
+	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))),
 	coalesce(leased_until > UTC_TIMESTAMP(6), 0)
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND open_key IS NOT NULL @locking;
 
 -- name: lockRuns, at most once
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
-	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END,
+	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))),
 	coalesce(leased_until > UTC_TIMESTAMP(6), 0)
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND open_key IS NOT NULL @locking;
 
 -- name: lockRuns, with a paused type
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key,
-	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND CAST(`tenant_id` AS CHAR) NOT IN (
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END,
+	dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6)),
 	coalesce(leased_until > UTC_TIMESTAMP(6), 0)
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND open_key IS NOT NULL @locking;
+
+-- name: scheduled
+SELECT id FROM `outbox` FORCE INDEX (PRIMARY)
+WHERE id IN @ids AND (status = 'pending' AND due_at > UTC_TIMESTAMP(6) OR blocks_key = false);
 
 -- name: lockShare
 SELECT id FROM `outbox` FORCE INDEX (`outbox_due`)
@@ -301,44 +334,47 @@ WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS
 ORDER BY due_at, id LIMIT @share @locking;
 
 -- name: lockTenants
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
 @locking;
 
 -- name: lockTenants, at most once
-SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN (status = 'pending' AND expires_at <= UTC_TIMESTAMP(6)) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
 @locking;
 
 -- name: lockTenants, with a paused type
-SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, CAST(`tenant_id` AS CHAR), type,
+SELECT id, CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))) THEN NULL WHEN expires_at <= UTC_TIMESTAMP(6) THEN 'expired' ELSE 'failed' END, concat(`tenant_id`), type,
 	recipient, payload, headers, message_id, CASE WHEN replaces IS NULL THEN idempotency_key END, attempts + (attempts < max_attempts AND (expires_at IS NULL OR expires_at > UTC_TIMESTAMP(6))), max_attempts, CAST(due_at AS CHAR),
 	CAST(created_at AS CHAR), TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), expires_at),
 	CAST(CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END AS CHAR),
-	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END, ordering_key
+	CASE WHEN status = 'processing' THEN coalesce(lease_owner, '') END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN CAST(UTC_TIMESTAMP(6) AS CHAR) END
 FROM `outbox` FORCE INDEX (PRIMARY)
 WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
 	AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 	AND NOT EXISTS (
-			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND CAST(`tenant_id` AS CHAR) NOT IN (
+			SELECT 1 FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id = '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND concat(`tenant_id`) NOT IN (
 			SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = @topic AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))) AND NOT EXISTS (SELECT 1 FROM (
 			SELECT topic AS lane_topic, tenant_id AS lane_type, paused_until AS lane_until FROM `outbox_lanes`) AS y
 		WHERE lane_topic = concat(topic, 'type') AND lane_type = type AND lane_until > UTC_TIMESTAMP(6))
@@ -372,21 +408,26 @@ SELECT t.topic, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, CASE
 FROM t HAVING work > 0;
 
 -- name: fairCount
-WITH first AS (
-	SELECT CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS due, status, attempts, leased_until, due_at FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL ORDER BY `tenant_id`, due_at, id LIMIT ?
+WITH walked AS (
+	SELECT due_at, CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS past,
+		CASE WHEN concat(`tenant_id`) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > UTC_TIMESTAMP(6) OR l.reason <> '' AND l.held_until > (UTC_TIMESTAMP(6) + INTERVAL -300000000 MICROSECOND)))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > UTC_TIMESTAMP(6)) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS leased
+	FROM `outbox` WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL ORDER BY `tenant_id` ?4, due_at ?4, id ?4 LIMIT ?2
 ), counted AS (
-	SELECT due, 1 - due AS later, status, attempts, leased_until,
-		CASE WHEN due = 1 AND status = 'pending' THEN due_at END AS due_at
-	FROM first
+	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
+		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
+	FROM walked
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > UTC_TIMESTAMP(6) THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(TIMESTAMPDIFF(MICROSECOND, min(due_at), UTC_TIMESTAMP(6)), 0)
 FROM counted;
 
@@ -414,7 +455,7 @@ STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.le
 	r.history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE JSON_ARRAY_APPEND(
 		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END, '$', JSON_OBJECT(
-		'at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', r.attempts, 'status', o.status,
+		'at', concat(replace(UTC_TIMESTAMP(6), ' ', 'T'), 'Z'), 'attempt', r.attempts, 'status', o.status,
 		'category', o.category, 'code', o.code, 'owner', r.lease_owner)) COLLATE utf8mb4_bin END,
 	r.status = o.status,
 	r.attempts = r.attempts - o.refund,
@@ -431,7 +472,7 @@ STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.le
 	r.unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
 	r.sent_at = CASE WHEN o.status = 'sent' THEN UTC_TIMESTAMP(6) END,
 	r.dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN UTC_TIMESTAMP(6) END,
-	r.blocks_key = CASE WHEN o.blocks = 1 THEN true END,
+	r.blocks_key = CASE WHEN o.blocks = 1 THEN true WHEN o.status = 'rejected' AND o.category = 'suppressed' THEN false END,
 	r.updated_at = UTC_TIMESTAMP(6)
 WHERE r.id IN {ids};
 
@@ -456,7 +497,7 @@ STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.le
 	r.history = CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.history ELSE JSON_ARRAY_APPEND(
 		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END, '$', JSON_OBJECT(
-		'at', concat(replace(CAST(UTC_TIMESTAMP(6) AS CHAR), ' ', 'T'), 'Z'), 'attempt', r.attempts, 'status', o.status,
+		'at', concat(replace(UTC_TIMESTAMP(6), ' ', 'T'), 'Z'), 'attempt', r.attempts, 'status', o.status,
 		'category', o.category, 'code', o.code, 'owner', r.lease_owner)) COLLATE utf8mb4_bin END,
 	r.status = o.status,
 	r.attempts = r.attempts - o.refund,
@@ -473,7 +514,7 @@ STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.le
 	r.unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
 	r.sent_at = CASE WHEN o.status = 'sent' THEN UTC_TIMESTAMP(6) END,
 	r.dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN UTC_TIMESTAMP(6) END,
-	r.blocks_key = CASE WHEN o.blocks = 1 THEN true END,
+	r.blocks_key = CASE WHEN o.blocks = 1 THEN true WHEN o.status = 'rejected' AND o.category = 'suppressed' THEN false END,
 	r.updated_at = UTC_TIMESTAMP(6)
 WHERE r.id IN {ids};
 
@@ -483,7 +524,8 @@ FROM (SELECT * FROM JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH 
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
 FOR UPDATE;
-DELETE FROM `outbox` WHERE id IN {ids};
+DELETE `outbox` FROM JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (record_id bigint PATH '$')) AS o
+STRAIGHT_JOIN `outbox` FORCE INDEX (PRIMARY) ON id = o.record_id;
 
 -- name: deleteSentUnlocked
 SELECT r.id
@@ -491,7 +533,8 @@ FROM (SELECT * FROM JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH 
 	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
 STRAIGHT_JOIN `outbox` AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
 FOR UPDATE SKIP LOCKED;
-DELETE FROM `outbox` WHERE id IN {ids};
+DELETE `outbox` FROM JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (record_id bigint PATH '$')) AS o
+STRAIGHT_JOIN `outbox` FORCE INDEX (PRIMARY) ON id = o.record_id;
 
 -- name: recordSent
 UPDATE `outbox` FORCE INDEX (PRIMARY) SET
@@ -502,13 +545,29 @@ UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	last_error_category = NULL,
 	last_error_code = NULL,
 	last_error_text = NULL,
+	failing_since = NULL,
 	external_id = coalesce(@external, external_id),
 	sent_at = UTC_TIMESTAMP(6),
 	updated_at = UTC_TIMESTAMP(6)
 WHERE id IN {ids} AND history IS NULL AND (@fence);
 
 -- name: deleteFenced
-DELETE FROM `outbox` WHERE id IN {ids} AND (@fence);
+DELETE `outbox` FROM JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (record_id bigint PATH '$')) AS o
+STRAIGHT_JOIN `outbox` FORCE INDEX (PRIMARY) ON id = o.record_id WHERE @fence;
+
+-- name: lockIDs
+SELECT id FROM `outbox` FORCE INDEX (PRIMARY) WHERE id IN {ids} FOR UPDATE SKIP LOCKED;
+
+-- name: deleteIDs
+DELETE `outbox` FROM JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (record_id bigint PATH '$')) AS o
+STRAIGHT_JOIN `outbox` FORCE INDEX (PRIMARY) ON id = o.record_id;
+
+-- name: keyTenants
+WITH t AS (
+	SELECT `tenant_id`, min(idempotency_key) AS first_key FROM `outbox`
+	WHERE idempotency_key = ? OR idempotency_key BETWEEN ? AND ? GROUP BY `tenant_id`
+)
+SELECT * FROM t LIMIT ?;
 
 -- name: states
 WITH o AS (SELECT record_id FROM JSON_TABLE(?, '$[*]' COLUMNS (record_id bigint PATH '$.record_id')) AS o)
@@ -549,6 +608,9 @@ SELECT coalesce(low, 0), coalesce(high, 0) + 1 FROM ends;
 WITH r AS (SELECT id, created_at FROM `outbox` WHERE id >= ? ORDER BY id LIMIT 1)
 SELECT id, CASE WHEN created_at >= ? THEN 1 ELSE 0 END FROM r;
 
+-- name: topics
+WITH t AS (SELECT DISTINCT topic FROM `outbox`) SELECT topic FROM t;
+
 -- name: unfinishedTopics
 WITH t AS (SELECT DISTINCT topic FROM `outbox`)
 SELECT t.topic FROM t WHERE (
@@ -557,24 +619,34 @@ SELECT t.topic FROM t WHERE (
 
 -- name: unfinishedCount
 WITH due AS (
-	SELECT status, attempts, leased_until, due_at FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) ORDER BY due_at, id LIMIT ?
+	SELECT due_at, CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS past,
+		CASE WHEN concat(`tenant_id`) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > UTC_TIMESTAMP(6) OR l.reason <> '' AND l.held_until > (UTC_TIMESTAMP(6) + INTERVAL -300000000 MICROSECOND)))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > UTC_TIMESTAMP(6)) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS leased
+	FROM `outbox` WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6) ORDER BY due_at ?4, id ?4 LIMIT ?2
 ), later AS (
-	SELECT status, attempts, leased_until FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at > UTC_TIMESTAMP(6) ORDER BY due_at, id LIMIT ?
-), counted AS (
-	SELECT 1 AS due, 0 AS later, status, attempts, leased_until,
-		CASE WHEN status = 'pending' THEN due_at END AS due_at FROM due
-	UNION ALL
-	SELECT 0, 1, status, attempts, leased_until, NULL FROM later
+	SELECT due_at, CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS past,
+		CASE WHEN concat(`tenant_id`) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > UTC_TIMESTAMP(6) OR l.reason <> '' AND l.held_until > (UTC_TIMESTAMP(6) + INTERVAL -300000000 MICROSECOND)))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > UTC_TIMESTAMP(6)) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS leased
+	FROM `outbox` WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at > UTC_TIMESTAMP(6) ORDER BY due_at, id LIMIT ?2
+), walked AS (SELECT * FROM due UNION ALL SELECT * FROM later), counted AS (
+	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
+		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
+	FROM walked
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > UTC_TIMESTAMP(6) THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(TIMESTAMPDIFF(MICROSECOND, min(due_at), UTC_TIMESTAMP(6)), 0)
 FROM counted;
 
@@ -587,26 +659,31 @@ SELECT t.topic FROM t WHERE (
 
 -- name: orderedCount
 WITH walked AS (
-	SELECT CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS due, status, attempts, leased_until, due_at,
+	SELECT due_at, CASE WHEN due_at <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS past,
+		CASE WHEN concat(`tenant_id`) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > UTC_TIMESTAMP(6) OR l.reason <> '' AND l.held_until > (UTC_TIMESTAMP(6) + INTERVAL -300000000 MICROSECOND)))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > UTC_TIMESTAMP(6)) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > UTC_TIMESTAMP(6) THEN 1 ELSE 0 END AS leased,
 		CASE WHEN dead_at IS NULL THEN 0 ELSE 1 END AS dead, ordering_key, id
 	FROM `outbox` FORCE INDEX (`outbox_order`)
-	WHERE topic = ? AND open_key IS NOT NULL ORDER BY open_key, id LIMIT ?
-), first AS (
-	SELECT due, attempts, leased_until, due_at, CASE WHEN status = 'pending'
-		AND max(dead) OVER (PARTITION BY ordering_key ORDER BY id) = 1 THEN 'blocked' ELSE status END AS status
-	FROM walked
+	WHERE topic = ?1 AND open_key IS NOT NULL ORDER BY open_key, id LIMIT ?2
+), queued AS (
+	SELECT due_at, past, held, pending, retry_deferred, leased, sum(dead) OVER w AS dead,
+		sum(dead + held + 1 - past) OVER w AS waiting, first_value(due_at) OVER w AS first_due
+	FROM walked WINDOW w AS (PARTITION BY ordering_key ORDER BY id ROWS UNBOUNDED PRECEDING)
 ), counted AS (
-	SELECT due, 1 - due AS later, status, attempts, leased_until,
-		CASE WHEN due = 1 AND status = 'pending' THEN due_at END AS due_at
-	FROM first
+	SELECT past, held, pending, retry_deferred, leased, dead, CASE WHEN pending = 1 AND waiting = 0
+		THEN CASE WHEN first_due > due_at THEN first_due ELSE due_at END END AS due_at
+	FROM queued
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > UTC_TIMESTAMP(6) THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= UTC_TIMESTAMP(6) THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(TIMESTAMPDIFF(MICROSECOND, min(due_at), UTC_TIMESTAMP(6)), 0)
 FROM counted;
 
@@ -638,6 +715,13 @@ SELECT topic, type, coalesce(last_error_category, ''), coalesce(last_error_code,
 	min(CAST(dead_at AS CHAR)), max(CAST(dead_at AS CHAR)), max(id)
 FROM dead GROUP BY 1, 2, 3, 4;
 
+-- name: losses
+WITH dead AS (?)
+SELECT topic, count(*), count(CASE WHEN status = 'rejected' THEN 1 END),
+	count(CASE WHEN status = 'rejected' AND last_error_category IN ('template', 'payload') THEN 1 END),
+	count(CASE WHEN status = 'expired' THEN 1 END)
+FROM dead GROUP BY topic;
+
 -- name: oldestDead
 WITH mark AS (
 	SELECT dead_at, id FROM `outbox` WHERE (dead_at, id) > (?1, ?2) AND (dead_at > ?1 OR dead_at = ?1 AND id > ?2) AND dead_at <= ?3
@@ -652,7 +736,15 @@ WITH mark AS (
 )
 SELECT CAST(dead_at AS CHAR), id FROM mark;
 
+-- name: newestFailed
+WITH mark AS (
+	SELECT dead_at, id FROM `outbox` WHERE @failed AND (dead_at, id) < (?1, ?2) AND (dead_at < ?1 OR dead_at = ?1 AND id < ?2) AND dead_at >= ?3
+	ORDER BY dead_at DESC, id DESC LIMIT 1 OFFSET ?4
+)
+SELECT CAST(dead_at AS CHAR), id FROM mark;
+
 -- name: markConsumed
+/*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */
 INSERT INTO `outbox_processed` (consumer, message_id, tenant_id, processed_at) VALUES (?, ?, ?, UTC_TIMESTAMP(6))
 ON DUPLICATE KEY UPDATE processed_at = processed_at + INTERVAL 1 MICROSECOND;
 
@@ -670,6 +762,7 @@ WHERE (consumer > ?1 OR consumer = ?1 AND message_id > ?2) AND (consumer < ?3 OR
 -- name: reportByID
 SELECT id FROM `outbox` WHERE id = ?7 AND message_id = ?8
 ;
+/*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */
 UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	report_status = CASE WHEN report_at IS NULL OR report_at <= ?1 THEN ?2 ELSE report_status END,
 	report_code = CASE WHEN report_at IS NULL OR report_at <= ?1 THEN ?4 ELSE report_code END,
@@ -679,6 +772,7 @@ WHERE id IN {ids};
 -- name: reportByExternalID
 SELECT id FROM `outbox` WHERE external_id = ?7
 ;
+/*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */
 UPDATE `outbox` FORCE INDEX (PRIMARY) SET
 	report_status = CASE WHEN report_at IS NULL OR report_at <= ?1 THEN ?2 ELSE report_status END,
 	report_code = CASE WHEN report_at IS NULL OR report_at <= ?1 THEN ?4 ELSE report_code END,
@@ -741,7 +835,7 @@ UPDATE `outbox_lanes` SET tokens = tokens + ? * 1000000 WHERE topic = ? AND tena
 
 -- name: deferTenants
 SELECT r.id FROM (
-	SELECT id, CAST(f.`tenant_id` AS CHAR) AS lane_member FROM `outbox` AS f FORCE INDEX (`outbox_due`)
+	SELECT id, concat(f.`tenant_id`) AS lane_member FROM `outbox` AS f FORCE INDEX (`outbox_due`)
 	WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= UTC_TIMESTAMP(6)
 		AND (leased_until IS NULL OR leased_until <= UTC_TIMESTAMP(6))
 	ORDER BY due_at, id LIMIT ?2) AS head
@@ -750,9 +844,9 @@ WHERE r.status = 'pending' AND head.lane_member IN (
 	SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
 FOR UPDATE SKIP LOCKED
 ;
-UPDATE JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (id bigint PATH '$')) AS o
-STRAIGHT_JOIN `outbox` AS f FORCE INDEX (PRIMARY) ON f.id = o.id
-STRAIGHT_JOIN `outbox_lanes` AS l ON l.topic = ?3 AND l.tenant_id = CAST(f.`tenant_id` AS CHAR) AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))
+UPDATE JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (record_id bigint PATH '$')) AS o
+STRAIGHT_JOIN `outbox` AS f FORCE INDEX (PRIMARY) ON f.id = o.record_id
+STRAIGHT_JOIN `outbox_lanes` AS l ON l.topic = ?3 AND l.tenant_id = concat(f.`tenant_id`) AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))
 SET f.due_before_hold = coalesce(f.due_before_hold, f.due_at), f.due_at = least(
 	greatest(coalesce(l.paused_until, l.held_until), coalesce(l.held_until, l.paused_until)), UTC_TIMESTAMP(6) + INTERVAL
 	greatest(3600000000, TIMESTAMPDIFF(MICROSECOND, coalesce(f.due_before_hold, f.due_at), UTC_TIMESTAMP(6))) MICROSECOND);
@@ -768,8 +862,8 @@ WHERE r.status = 'pending' AND head.lane_member IN (
 	SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.tenant_id <> '' AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6)))
 FOR UPDATE SKIP LOCKED
 ;
-UPDATE JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (id bigint PATH '$')) AS o
-STRAIGHT_JOIN `outbox` AS f FORCE INDEX (PRIMARY) ON f.id = o.id
+UPDATE JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (record_id bigint PATH '$')) AS o
+STRAIGHT_JOIN `outbox` AS f FORCE INDEX (PRIMARY) ON f.id = o.record_id
 STRAIGHT_JOIN `outbox_lanes` AS l ON l.topic = ?3 AND l.tenant_id = f.type AND (l.paused_until > UTC_TIMESTAMP(6) OR l.held_until > UTC_TIMESTAMP(6))
 SET f.due_before_hold = coalesce(f.due_before_hold, f.due_at), f.due_at = least(
 	greatest(coalesce(l.paused_until, l.held_until), coalesce(l.held_until, l.paused_until)), UTC_TIMESTAMP(6) + INTERVAL
@@ -823,21 +917,32 @@ SELECT count(sent_at), count(*), coalesce(max(id), 0) FROM newest;
 -- name: tenantTerm
 `tenant_id` = ?;
 
--- name: anyTenantTerm
-`tenant_id` IN (
-	SELECT t.tenant FROM (SELECT DISTINCT `tenant_id` AS tenant FROM `outbox`) AS t);
-
 -- name: idsTerm
 id IN ?;
 
 -- name: idsFrom
 `outbox` FORCE INDEX (PRIMARY);
 
+-- name: currentPrefix
+/*M!110602 SET STATEMENT innodb_snapshot_isolation=OFF FOR */;
+
+-- name: keyOrCopyTerm
+(@key = ?1 OR @key > ?2 AND @key <= ?4
+	AND char_length(@key) = ?3 AND substring(@key, char_length(?2) + 1) NOT REGEXP '[^0-9a-f]');
+
 -- name: failingTerm
 external_id IS NULL AND failing_since IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL;
 
+-- name: suspendedTerm
+concat(`tenant_id`) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > UTC_TIMESTAMP(6) OR l.reason = 'rate_limited' AND l.held_until > (UTC_TIMESTAMP(6) + INTERVAL -300000000 MICROSECOND)))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > UTC_TIMESTAMP(6));
+
 -- name: failingFrom
 `outbox` FORCE INDEX (`outbox_external`);
+
+-- name: failedTerms
+blocks_key = true;blocks_key IS NULL;
 
 -- name: orderedTerm
 open_key IS NOT NULL AND dead_at IS NULL;
@@ -849,4 +954,4 @@ topic = ? AND open_key = ?;
 CASE WHEN json_valid(headers) AND json_type(headers) = 'OBJECT' THEN headers END;
 
 -- name: tenantText
-CAST(`tenant_id` AS CHAR);
+concat(`tenant_id`);

@@ -124,6 +124,15 @@ UNION ALL
 SELECT '', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, -1
 WHERE pg_relation_size('"outbox"') < 1024 * 1024;
 
+-- name: anyDue
+WITH due AS (
+	SELECT id FROM "outbox"
+	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at >= ? AND due_at < ? AND due_at <= statement_timestamp() AND (leased_until IS NULL OR leased_until <= statement_timestamp())
+	ORDER BY due_at, id LIMIT 1
+)
+SELECT id FROM due;
+
 -- name: claim
 UPDATE "outbox" SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
@@ -160,7 +169,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claim, at most once
 UPDATE "outbox" SET 
@@ -198,7 +207,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claim, with a paused type
 UPDATE "outbox" SET 
@@ -238,7 +247,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claim, until a time
 UPDATE "outbox" SET 
@@ -276,7 +285,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimIDs
 UPDATE "outbox" SET 
@@ -309,7 +318,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimIDs, at most once
 UPDATE "outbox" SET 
@@ -342,7 +351,40 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key;
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END;
+
+-- name: claimIDs, until a time
+UPDATE "outbox" SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN 'processing' WHEN expires_at <= (SELECT statement_timestamp()) THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN (SELECT statement_timestamp() + (@lease) * interval '1 microsecond') END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_category
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) OR expires_at <= (SELECT statement_timestamp()) THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE jsonb_path_query_array(
+		coalesce(history, '[]') || (SELECT jsonb_build_object('at', statement_timestamp(), 'attempt', attempts, 'status', status,
+			'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)), '$[last - 7 to last]') END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN dead_at ELSE (SELECT statement_timestamp()) END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > (SELECT statement_timestamp()))) THEN failing_since END,
+	updated_at = statement_timestamp()
+WHERE id = ANY(ARRAY(
+	SELECT id FROM "outbox"
+	WHERE id = ANY(ARRAY(SELECT CAST(t AS bigint) FROM json_array_elements_text(CAST(@ids AS json)) AS t))
+		AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= statement_timestamp()) AND due_at < @until
+	@locking
+))
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id" AS text), type, recipient, payload,
+	CAST(headers AS text), CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
+	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
+		THEN coalesce(history -> -1 ->> 'owner', '') END,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimOrdered
 WITH RECURSIVE walk(key, ids, taken, keys) AS (
@@ -422,7 +464,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
 		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
 		FROM walk ORDER BY keys DESC LIMIT 1) END;
@@ -505,7 +547,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
 		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
 		FROM walk ORDER BY keys DESC LIMIT 1) END;
@@ -592,7 +634,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
 		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
 		FROM walk ORDER BY keys DESC LIMIT 1) END;
@@ -676,7 +718,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END,
 	CASE WHEN id = (SELECT ids[1] FROM walk WHERE ids[1] IS NOT NULL LIMIT 1) THEN (
 		SELECT CASE WHEN taken >= CAST(@limit AS integer) OR keys >= 1000 THEN key END
 		FROM walk ORDER BY keys DESC LIMIT 1) END;
@@ -733,7 +775,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END,
 	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
 		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
 
@@ -789,7 +831,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END,
 	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
 		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
 
@@ -847,7 +889,7 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST("tenant_id"
 	CAST(extract(epoch FROM expires_at - (SELECT statement_timestamp())) * 1000000 AS bigint), unknown_since,
 	CASE WHEN history IS NOT NULL AND history -> -1 -> 'at' = (SELECT to_jsonb(updated_at))
 		THEN coalesce(history -> -1 ->> 'owner', '') END,
-	ordering_key,
+	ordering_key, CAST(history AS text), CASE WHEN history IS NOT NULL THEN updated_at END,
 	CASE WHEN id = (SELECT id FROM wanted LIMIT 1) THEN (
 		SELECT CAST(tenant AS text) FROM walk ORDER BY tenants DESC LIMIT 1) END;
 
@@ -866,7 +908,8 @@ WITH RECURSIVE keys(key, n) AS (
 		THEN CASE WHEN r.dead_at IS NULL AND r.due_at <= statement_timestamp() AND (r.leased_until IS NULL OR r.leased_until <= statement_timestamp())
 		THEN 1 ELSE 0 END END AS due
 	FROM "outbox" AS r
-	WHERE r.topic = @topic AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000)
+	WHERE (SELECT key FROM keys WHERE n = 1000) IS NOT NULL
+		AND r.topic = @topic AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000)
 		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 	ORDER BY r.ordering_key, r.id LIMIT 20000
 ), judged AS (
@@ -893,7 +936,8 @@ WITH RECURSIVE tenants(tenant, n) AS (
 		CASE WHEN r.dead_at IS NULL AND r.due_at <= statement_timestamp() AND (r.leased_until IS NULL OR r.leased_until <= statement_timestamp())
 		THEN 1 ELSE 0 END AS due
 	FROM "outbox" AS r
-	WHERE r.topic = @topic AND r."tenant_id" >= (SELECT tenant FROM tenants WHERE n = 1000)
+	WHERE (SELECT tenant FROM tenants WHERE n = 1000) IS NOT NULL
+		AND r.topic = @topic AND r."tenant_id" >= (SELECT tenant FROM tenants WHERE n = 1000)
 		AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	ORDER BY r."tenant_id", r.due_at, r.id LIMIT 20000
 )
@@ -942,21 +986,26 @@ SELECT '', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, -1
 WHERE pg_relation_size('"outbox"') < 1024 * 1024;
 
 -- name: fairCount
-WITH first AS (
-	SELECT CASE WHEN due_at <= statement_timestamp() THEN 1 ELSE 0 END AS due, status, attempts, leased_until, due_at FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL ORDER BY "tenant_id", due_at, id LIMIT ?
+WITH walked AS (
+	SELECT due_at, CASE WHEN due_at <= statement_timestamp() THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST("tenant_id" AS text) IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > statement_timestamp() OR l.reason <> '' AND l.held_until > (statement_timestamp() + (-300000000) * interval '1 microsecond')))
+		OR type IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?3 AND l.paused_until > statement_timestamp()) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > statement_timestamp() THEN 1 ELSE 0 END AS leased
+	FROM "outbox" WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL ORDER BY "tenant_id" ?4, due_at ?4, id ?4 LIMIT ?2
 ), counted AS (
-	SELECT due, 1 - due AS later, status, attempts, leased_until,
-		CASE WHEN due = 1 AND status = 'pending' THEN due_at END AS due_at
-	FROM first
+	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
+		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
+	FROM walked
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > statement_timestamp() THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= statement_timestamp() THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(CAST(extract(epoch FROM statement_timestamp() - min(due_at)) * 1000000 AS bigint), 0)
 FROM counted;
 
@@ -988,7 +1037,7 @@ UPDATE "outbox" AS r SET
 	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
 	sent_at = CASE WHEN o.status = 'sent' THEN (SELECT statement_timestamp()) END,
 	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN (SELECT statement_timestamp()) END,
-	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
+	blocks_key = CASE WHEN o.blocks = 1 THEN true WHEN o.status = 'rejected' AND o.category = 'suppressed' THEN false END,
 	failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
 	updated_at = statement_timestamp()
@@ -1021,7 +1070,7 @@ UPDATE "outbox" AS r SET
 	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
 	sent_at = CASE WHEN o.status = 'sent' THEN (SELECT statement_timestamp()) END,
 	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN (SELECT statement_timestamp()) END,
-	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
+	blocks_key = CASE WHEN o.blocks = 1 THEN true WHEN o.status = 'rejected' AND o.category = 'suppressed' THEN false END,
 	failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
 	updated_at = statement_timestamp()
@@ -1117,24 +1166,34 @@ SELECT topic FROM t WHERE topic IS NOT NULL;
 
 -- name: unfinishedCount
 WITH due AS (
-	SELECT status, attempts, leased_until, due_at FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp() ORDER BY due_at, id LIMIT ?
+	SELECT due_at, CASE WHEN due_at <= statement_timestamp() THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST("tenant_id" AS text) IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > statement_timestamp() OR l.reason <> '' AND l.held_until > (statement_timestamp() + (-300000000) * interval '1 microsecond')))
+		OR type IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?3 AND l.paused_until > statement_timestamp()) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > statement_timestamp() THEN 1 ELSE 0 END AS leased
+	FROM "outbox" WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp() ORDER BY due_at ?4, id ?4 LIMIT ?2
 ), later AS (
-	SELECT status, attempts, leased_until FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at > statement_timestamp() ORDER BY due_at, id LIMIT ?
-), counted AS (
-	SELECT 1 AS due, 0 AS later, status, attempts, leased_until,
-		CASE WHEN status = 'pending' THEN due_at END AS due_at FROM due
-	UNION ALL
-	SELECT 0, 1, status, attempts, leased_until, NULL FROM later
+	SELECT due_at, CASE WHEN due_at <= statement_timestamp() THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST("tenant_id" AS text) IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > statement_timestamp() OR l.reason <> '' AND l.held_until > (statement_timestamp() + (-300000000) * interval '1 microsecond')))
+		OR type IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?3 AND l.paused_until > statement_timestamp()) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > statement_timestamp() THEN 1 ELSE 0 END AS leased
+	FROM "outbox" WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at > statement_timestamp() ORDER BY due_at, id LIMIT ?2
+), walked AS (SELECT * FROM due UNION ALL SELECT * FROM later), counted AS (
+	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
+		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
+	FROM walked
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > statement_timestamp() THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= statement_timestamp() THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(CAST(extract(epoch FROM statement_timestamp() - min(due_at)) * 1000000 AS bigint), 0)
 FROM counted;
 
@@ -1149,26 +1208,31 @@ SELECT topic FROM t WHERE topic IS NOT NULL;
 
 -- name: orderedCount
 WITH walked AS (
-	SELECT CASE WHEN due_at <= statement_timestamp() THEN 1 ELSE 0 END AS due, status, attempts, leased_until, due_at,
+	SELECT due_at, CASE WHEN due_at <= statement_timestamp() THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST("tenant_id" AS text) IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > statement_timestamp() OR l.reason <> '' AND l.held_until > (statement_timestamp() + (-300000000) * interval '1 microsecond')))
+		OR type IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?3 AND l.paused_until > statement_timestamp()) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > statement_timestamp() THEN 1 ELSE 0 END AS leased,
 		CASE WHEN dead_at IS NULL THEN 0 ELSE 1 END AS dead, ordering_key, id
 	FROM "outbox"
-	WHERE topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) ORDER BY ordering_key, id LIMIT ?
-), first AS (
-	SELECT due, attempts, leased_until, due_at, CASE WHEN status = 'pending'
-		AND max(dead) OVER (PARTITION BY ordering_key ORDER BY id) = 1 THEN 'blocked' ELSE status END AS status
-	FROM walked
+	WHERE topic = ?1 AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) ORDER BY ordering_key, id LIMIT ?2
+), queued AS (
+	SELECT due_at, past, held, pending, retry_deferred, leased, sum(dead) OVER w AS dead,
+		sum(dead + held + 1 - past) OVER w AS waiting, first_value(due_at) OVER w AS first_due
+	FROM walked WINDOW w AS (PARTITION BY ordering_key ORDER BY id ROWS UNBOUNDED PRECEDING)
 ), counted AS (
-	SELECT due, 1 - due AS later, status, attempts, leased_until,
-		CASE WHEN due = 1 AND status = 'pending' THEN due_at END AS due_at
-	FROM first
+	SELECT past, held, pending, retry_deferred, leased, dead, CASE WHEN pending = 1 AND waiting = 0
+		THEN CASE WHEN first_due > due_at THEN first_due ELSE due_at END END AS due_at
+	FROM queued
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > statement_timestamp() THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= statement_timestamp() THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(CAST(extract(epoch FROM statement_timestamp() - min(due_at)) * 1000000 AS bigint), 0)
 FROM counted;
 
@@ -1200,6 +1264,13 @@ SELECT topic, type, coalesce(last_error_category, ''), coalesce(last_error_code,
 	min(dead_at), max(dead_at), max(id)
 FROM dead GROUP BY 1, 2, 3, 4;
 
+-- name: losses
+WITH dead AS (?)
+SELECT topic, count(*), count(CASE WHEN status = 'rejected' THEN 1 END),
+	count(CASE WHEN status = 'rejected' AND last_error_category IN ('template', 'payload') THEN 1 END),
+	count(CASE WHEN status = 'expired' THEN 1 END)
+FROM dead GROUP BY topic;
+
 -- name: oldestDead
 WITH mark AS (
 	SELECT dead_at, id FROM "outbox" WHERE (dead_at, id) > (?1, ?2) AND (dead_at > ?1 OR dead_at = ?1 AND id > ?2) AND dead_at <= ?3
@@ -1210,6 +1281,13 @@ SELECT dead_at, id FROM mark;
 -- name: newestDead
 WITH mark AS (
 	SELECT dead_at, id FROM "outbox" WHERE (dead_at, id) < (?1, ?2) AND (dead_at < ?1 OR dead_at = ?1 AND id < ?2) AND dead_at >= ?3
+	ORDER BY dead_at DESC, id DESC LIMIT 1 OFFSET ?4
+)
+SELECT dead_at, id FROM mark;
+
+-- name: newestFailed
+WITH mark AS (
+	SELECT dead_at, id FROM "outbox" WHERE @failed AND (dead_at, id) < (?1, ?2) AND (dead_at < ?1 OR dead_at = ?1 AND id < ?2) AND dead_at >= ?3
 	ORDER BY dead_at DESC, id DESC LIMIT 1 OFFSET ?4
 )
 SELECT dead_at, id FROM mark;
@@ -1316,7 +1394,7 @@ FROM (
 		SELECT id, CAST(f."tenant_id" AS text) AS member FROM "outbox" AS f
 		WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
 			AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-		ORDER BY due_at, id LIMIT ?2) AS head
+		ORDER BY due_at, id LIMIT (SELECT CAST(?2 AS integer))) AS head
 	WHERE member IN (
 		SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?3 AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())))) AND f.status = 'pending'
 	FOR UPDATE OF f SKIP LOCKED
@@ -1338,7 +1416,7 @@ FROM (
 		SELECT id, f.type AS member FROM "outbox" AS f
 		WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= statement_timestamp()
 			AND (leased_until IS NULL OR leased_until <= statement_timestamp())
-		ORDER BY due_at, id LIMIT ?2) AS head
+		ORDER BY due_at, id LIMIT (SELECT CAST(?2 AS integer))) AS head
 	WHERE member IN (
 		SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?3 AND l.tenant_id <> '' AND (l.paused_until > statement_timestamp() OR l.held_until > statement_timestamp())))) AND f.status = 'pending'
 	FOR UPDATE OF f SKIP LOCKED
@@ -1407,6 +1485,7 @@ UNION ALL
 SELECT 'the sequence of the ids is behind the table, so Enqueue fails; run: SELECT setval(''' || sequence ||
 	''', (SELECT max(id) FROM "outbox"))'
 FROM i WHERE CASE WHEN has_sequence_privilege(sequence, 'USAGE, SELECT')
+		AND NOT EXISTS (SELECT FROM pg_extension WHERE extname = 'citus')
 	THEN coalesce(pg_sequence_last_value(sequence), 0) < (SELECT max(id) FROM "outbox") END
 UNION ALL
 SELECT 'citus' FROM pg_extension WHERE extname = 'citus';
@@ -1444,8 +1523,21 @@ FROM pg_dist_local_group WHERE groupid <> 0;
 id = ANY(ARRAY(
 	SELECT CAST(t.text AS bigint) FROM json_array_elements_text(CAST(? AS json)) AS t(text)));
 
+-- name: keyOrCopyTerm
+(@key = ?1 OR @key > ?2
+	AND @key <= greatest(CAST(?4 AS text), CAST(?5 AS text), CAST(?6 AS text))
+	AND char_length(@key) = ?3 AND rtrim(@key, '0123456789abcdef') = ?2);
+
 -- name: failingTerm
 failing_since IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL;
+
+-- name: suspendedTerm
+CAST("tenant_id" AS text) IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > statement_timestamp() OR l.reason = 'rate_limited' AND l.held_until > (statement_timestamp() + (-300000000) * interval '1 microsecond')))
+		OR type IN (SELECT l.tenant_id FROM "outbox_lanes" AS l WHERE l.topic = ?3 AND l.paused_until > statement_timestamp());
+
+-- name: failedTerms
+dead_at IS NOT NULL AND blocks_key IS NOT FALSE;
 
 -- name: orderedTerm
 ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND dead_at IS NULL;

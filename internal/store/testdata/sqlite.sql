@@ -72,6 +72,15 @@ FROM `outbox_lanes` WHERE paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'no
 UNION ALL
 SELECT text, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, work FROM w WHERE work > 0;
 
+-- name: anyDue
+WITH due AS (
+	SELECT id FROM `outbox`
+	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+		AND due_at >= ? AND due_at < ? AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
+	ORDER BY due_at, id LIMIT 1
+)
+SELECT id FROM due;
+
 -- name: claim
 UPDATE `outbox` SET 
 	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
@@ -109,7 +118,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claim, at most once
 UPDATE `outbox` SET 
@@ -148,7 +158,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claim, with a paused type
 UPDATE `outbox` SET 
@@ -189,7 +200,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claim, until a time
 UPDATE `outbox` SET 
@@ -228,7 +240,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimIDs
 UPDATE `outbox` SET 
@@ -258,7 +271,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimIDs, at most once
 UPDATE `outbox` SET 
@@ -288,7 +302,39 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+
+-- name: claimIDs, until a time
+UPDATE `outbox` SET 
+	status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN 'processing' WHEN expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 'expired' ELSE 'failed' END,
+	lease_token = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @token END,
+	lease_owner = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN @owner END,
+	leased_until = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (@lease) / 1e6)) END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	last_error_category = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_category
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_code = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_code
+		WHEN status = 'processing' THEN 'lease_expired' ELSE 'attempts_exhausted' END,
+	last_error_text = CASE WHEN last_error_text IS NULL OR (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN last_error_text END,
+	history = CASE WHEN status <> 'processing' THEN history ELSE json_insert(CASE WHEN json_valid(history)
+		THEN CASE WHEN json_array_length(history) < 8 THEN history ELSE json_remove(history, '$[0]') END
+		ELSE '[]' END, '$[#]', json_object(
+		'at', replace(strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'), ' ', 'T'), 'attempt', attempts, 'status', status,
+		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) END,
+	dead_at = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN dead_at ELSE strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
+	attempts = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN attempts + 1 ELSE attempts END,
+	due_before_hold = NULL,
+	failing_since = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) THEN failing_since END,
+	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
+WHERE id IN (SELECT value FROM json_each(@ids))
+	AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at < @until
+RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
+	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
+	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimOrdered
 WITH RECURSIVE keys(key, n) AS (
@@ -342,7 +388,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimOrdered, at most once
 WITH RECURSIVE keys(key, n) AS (
@@ -396,7 +443,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimOrdered, with a paused type
 WITH RECURSIVE keys(key, n) AS (
@@ -452,7 +500,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimOrdered, for some keys
 WITH RECURSIVE keys(key, n) AS (
@@ -506,7 +555,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimFair
 WITH RECURSIVE tenants(tenant, n) AS (
@@ -559,7 +609,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimFair, at most once
 WITH RECURSIVE tenants(tenant, n) AS (
@@ -612,7 +663,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: claimFair, with a paused type
 WITH RECURSIVE tenants(tenant, n) AS (
@@ -667,7 +719,8 @@ RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id`
 	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
-		THEN coalesce(history ->> '$[#-1].owner', '') END END, ordering_key;
+		THEN coalesce(history ->> '$[#-1].owner', '') END END,
+	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
 
 -- name: lastKey
 WITH RECURSIVE keys(key, n) AS (
@@ -684,7 +737,8 @@ WITH RECURSIVE keys(key, n) AS (
 		THEN CASE WHEN r.dead_at IS NULL AND r.due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (r.leased_until IS NULL OR r.leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 		THEN 1 ELSE 0 END END AS due
 	FROM `outbox` AS r
-	WHERE r.topic = @topic AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000)
+	WHERE (SELECT key FROM keys WHERE n = 1000) IS NOT NULL
+		AND r.topic = @topic AND r.ordering_key > (SELECT key FROM keys WHERE n = 1000)
 		AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)
 	ORDER BY r.ordering_key, r.id LIMIT 20000
 ), judged AS (
@@ -711,7 +765,8 @@ WITH RECURSIVE tenants(tenant, n) AS (
 		CASE WHEN r.dead_at IS NULL AND r.due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') AND (r.leased_until IS NULL OR r.leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 		THEN 1 ELSE 0 END AS due
 	FROM `outbox` AS r
-	WHERE r.topic = @topic AND r.`tenant_id` >= (SELECT tenant FROM tenants WHERE n = 1000)
+	WHERE (SELECT tenant FROM tenants WHERE n = 1000) IS NOT NULL
+		AND r.topic = @topic AND r.`tenant_id` >= (SELECT tenant FROM tenants WHERE n = 1000)
 		AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
 	ORDER BY r.`tenant_id`, r.due_at, r.id LIMIT 20000
 )
@@ -753,21 +808,26 @@ UNION ALL
 SELECT text, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, work FROM w WHERE work > 0;
 
 -- name: fairCount
-WITH first AS (
-	SELECT CASE WHEN due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS due, status, attempts, leased_until, due_at FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL ORDER BY `tenant_id`, due_at, id LIMIT ?
+WITH walked AS (
+	SELECT due_at, CASE WHEN due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST(`tenant_id` AS text) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.reason <> '' AND l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (-300000000) / 1e6))))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS leased
+	FROM `outbox` WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL ORDER BY `tenant_id` ?4, due_at ?4, id ?4 LIMIT ?2
 ), counted AS (
-	SELECT due, 1 - due AS later, status, attempts, leased_until,
-		CASE WHEN due = 1 AND status = 'pending' THEN due_at END AS due_at
-	FROM first
+	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
+		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
+	FROM walked
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(CAST((julianday('now') - julianday(min(due_at))) * 86400e6 AS integer), 0)
 FROM counted;
 
@@ -801,7 +861,7 @@ UPDATE `outbox` AS r SET
 	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
 	sent_at = CASE WHEN o.status = 'sent' THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
 	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
+	blocks_key = CASE WHEN o.blocks = 1 THEN true WHEN o.status = 'rejected' AND o.category = 'suppressed' THEN false END,
 	failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
@@ -839,7 +899,7 @@ UPDATE `outbox` AS r SET
 	unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
 	sent_at = CASE WHEN o.status = 'sent' THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
 	dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') END,
-	blocks_key = CASE WHEN o.blocks = 1 THEN true END,
+	blocks_key = CASE WHEN o.blocks = 1 THEN true WHEN o.status = 'rejected' AND o.category = 'suppressed' THEN false END,
 	failing_since = CASE WHEN o.status = 'pending'
 		THEN CASE WHEN o.refund = 1 AND o.uncounted IS NULL OR o.category IS NULL AND r.history IS NULL THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
@@ -916,24 +976,34 @@ SELECT topic FROM t WHERE topic IS NOT NULL;
 
 -- name: unfinishedCount
 WITH due AS (
-	SELECT status, attempts, leased_until, due_at FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') ORDER BY due_at, id LIMIT ?
+	SELECT due_at, CASE WHEN due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST(`tenant_id` AS text) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.reason <> '' AND l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (-300000000) / 1e6))))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS leased
+	FROM `outbox` WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') ORDER BY due_at ?4, id ?4 LIMIT ?2
 ), later AS (
-	SELECT status, attempts, leased_until FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') ORDER BY due_at, id LIMIT ?
-), counted AS (
-	SELECT 1 AS due, 0 AS later, status, attempts, leased_until,
-		CASE WHEN status = 'pending' THEN due_at END AS due_at FROM due
-	UNION ALL
-	SELECT 0, 1, status, attempts, leased_until, NULL FROM later
+	SELECT due_at, CASE WHEN due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST(`tenant_id` AS text) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.reason <> '' AND l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (-300000000) / 1e6))))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS leased
+	FROM `outbox` WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') ORDER BY due_at, id LIMIT ?2
+), walked AS (SELECT * FROM due UNION ALL SELECT * FROM later), counted AS (
+	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
+		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
+	FROM walked
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(CAST((julianday('now') - julianday(min(due_at))) * 86400e6 AS integer), 0)
 FROM counted;
 
@@ -948,26 +1018,31 @@ SELECT topic FROM t WHERE topic IS NOT NULL;
 
 -- name: orderedCount
 WITH walked AS (
-	SELECT CASE WHEN due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS due, status, attempts, leased_until, due_at,
+	SELECT due_at, CASE WHEN due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS past,
+		CASE WHEN CAST(`tenant_id` AS text) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.reason <> '' AND l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (-300000000) / 1e6))))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END AS leased,
 		CASE WHEN dead_at IS NULL THEN 0 ELSE 1 END AS dead, ordering_key, id
 	FROM `outbox`
-	WHERE topic = ? AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) ORDER BY ordering_key, id LIMIT ?
-), first AS (
-	SELECT due, attempts, leased_until, due_at, CASE WHEN status = 'pending'
-		AND max(dead) OVER (PARTITION BY ordering_key ORDER BY id) = 1 THEN 'blocked' ELSE status END AS status
-	FROM walked
+	WHERE topic = ?1 AND ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) ORDER BY ordering_key, id LIMIT ?2
+), queued AS (
+	SELECT due_at, past, held, pending, retry_deferred, leased, sum(dead) OVER w AS dead,
+		sum(dead + held + 1 - past) OVER w AS waiting, first_value(due_at) OVER w AS first_due
+	FROM walked WINDOW w AS (PARTITION BY ordering_key ORDER BY id ROWS UNBOUNDED PRECEDING)
 ), counted AS (
-	SELECT due, 1 - due AS later, status, attempts, leased_until,
-		CASE WHEN due = 1 AND status = 'pending' THEN due_at END AS due_at
-	FROM first
+	SELECT past, held, pending, retry_deferred, leased, dead, CASE WHEN pending = 1 AND waiting = 0
+		THEN CASE WHEN first_due > due_at THEN first_due ELSE due_at END END AS due_at
+	FROM queued
 )
-SELECT coalesce(sum(due), 0), coalesce(sum(later), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN due ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' THEN later ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'pending' AND attempts > 0 THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'processing' AND leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN 1 ELSE 0 END), 0),
-	coalesce(sum(CASE WHEN status = 'blocked' THEN 1 ELSE 0 END), 0),
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),
 	coalesce(CAST((julianday('now') - julianday(min(due_at))) * 86400e6 AS integer), 0)
 FROM counted;
 
@@ -999,6 +1074,13 @@ SELECT topic, type, coalesce(last_error_category, ''), coalesce(last_error_code,
 	min(CAST(dead_at AS text)), max(CAST(dead_at AS text)), max(id)
 FROM dead GROUP BY 1, 2, 3, 4;
 
+-- name: losses
+WITH dead AS (?)
+SELECT topic, count(*), count(CASE WHEN status = 'rejected' THEN 1 END),
+	count(CASE WHEN status = 'rejected' AND last_error_category IN ('template', 'payload') THEN 1 END),
+	count(CASE WHEN status = 'expired' THEN 1 END)
+FROM dead GROUP BY topic;
+
 -- name: oldestDead
 WITH mark AS (
 	SELECT dead_at, id FROM `outbox` WHERE (dead_at, id) > (?1, ?2) AND (dead_at > ?1 OR dead_at = ?1 AND id > ?2) AND dead_at <= ?3
@@ -1009,6 +1091,13 @@ SELECT CAST(dead_at AS text), id FROM mark;
 -- name: newestDead
 WITH mark AS (
 	SELECT dead_at, id FROM `outbox` WHERE (dead_at, id) < (?1, ?2) AND (dead_at < ?1 OR dead_at = ?1 AND id < ?2) AND dead_at >= ?3
+	ORDER BY dead_at DESC, id DESC LIMIT 1 OFFSET ?4
+)
+SELECT CAST(dead_at AS text), id FROM mark;
+
+-- name: newestFailed
+WITH mark AS (
+	SELECT dead_at, id FROM `outbox` WHERE @failed AND (dead_at, id) < (?1, ?2) AND (dead_at < ?1 OR dead_at = ?1 AND id < ?2) AND dead_at >= ?3
 	ORDER BY dead_at DESC, id DESC LIMIT 1 OFFSET ?4
 )
 SELECT CAST(dead_at AS text), id FROM mark;
@@ -1110,7 +1199,7 @@ WHERE status = 'pending' AND id IN (
 		SELECT id, CAST(f.`tenant_id` AS text) AS member FROM `outbox` AS f
 		WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 			AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-		ORDER BY due_at, id LIMIT ?2) AS head
+		ORDER BY due_at, id LIMIT (SELECT CAST(?2 AS integer))) AS head
 	WHERE member IN (
 		SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))))
 RETURNING id;
@@ -1124,7 +1213,7 @@ WHERE status = 'pending' AND id IN (
 		SELECT id, f.type AS member FROM `outbox` AS f
 		WHERE topic = ?1 AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND due_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 			AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
-		ORDER BY due_at, id LIMIT ?2) AS head
+		ORDER BY due_at, id LIMIT (SELECT CAST(?2 AS integer))) AS head
 	WHERE member IN (
 		SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.tenant_id <> '' AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))))
 RETURNING id;
@@ -1196,8 +1285,20 @@ strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6));
 -- name: idsTerm
 id IN (SELECT CAST(value AS bigint) FROM json_each(?));
 
+-- name: keyOrCopyTerm
+(@key BETWEEN min(?1, ?2) AND max(?1, ?4)
+	AND (@key = ?1 OR length(@key) = ?3 AND rtrim(@key, '0123456789abcdef') = ?2));
+
 -- name: failingTerm
 failing_since IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL;
+
+-- name: suspendedTerm
+CAST(`tenant_id` AS text) IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?1 AND l.tenant_id <> ''
+			AND (l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') OR l.reason = 'rate_limited' AND l.held_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (-300000000) / 1e6))))
+		OR type IN (SELECT l.tenant_id FROM `outbox_lanes` AS l WHERE l.topic = ?3 AND l.paused_until > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'));
+
+-- name: failedTerms
+dead_at IS NOT NULL AND blocks_key IS NOT FALSE;
 
 -- name: orderedTerm
 ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key) AND dead_at IS NULL;

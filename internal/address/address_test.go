@@ -1,0 +1,56 @@
+package address
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSame(t *testing.T) {
+	groups := [][]string{
+		{"ana@example.com", " ANA@example.com\r\n", "Ana <ana@example.com>", `"a\na"@ example.com`},
+		{"diana@example.com", `"ana@example.com" <diana@example.com>`},
+		{"jürgen@example.com", "JÜRGEN@example.com"},
+		{"+491517654321", "+49 (151) 765-4321 ", "491517654321"},
+		{"12/34567"}, {"123/4567"}, {"https://example.com/a"}, {"https://example.com/A"}, {""},
+	}
+	for i, group := range groups {
+		for j, others := range groups {
+			for _, other := range others {
+				require.Equal(t, i == j, Same(group[0], other), "%q and %q", group[0], other)
+				require.Equal(t, i == j, Same(other, group[0]), "%q and %q", other, group[0])
+			}
+		}
+	}
+}
+
+// A spelling that no pattern matches would never reach Same.
+func FuzzPatternsFindEverySpelling(f *testing.F) {
+	for _, seed := range []string{
+		"Ana <ana@example.com>", `"a\na"@ example.com (Ana)`, "All: JÜRGEN@example.com;",
+		"ana@[127.0.0.1]", "+49 (151) 765-4321",
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, spelling string) {
+		plain := spelling
+		if digits, ok := Phone(spelling); ok {
+			plain = "+" + digits
+		} else if mailbox, ok := Mailbox(spelling); ok {
+			plain = mailbox.Address
+		}
+		patterns := Patterns(plain)
+		if plain == spelling || !Same(plain, spelling) {
+			return
+		}
+		require.True(t, slices.ContainsFunc(patterns, func(parts []string) bool {
+			for i, part := range parts {
+				parts[i] = regexp.QuoteMeta(part)
+			}
+			return regexp.MustCompile("(?is)" + strings.Join(parts, ".*")).MatchString(spelling)
+		}), "%q in %q", plain, spelling)
+	})
+}

@@ -1,0 +1,40 @@
+//go:build go1.25
+
+package batch
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/stretchr/testify/require"
+)
+
+// The provider accepts the sample, but so slowly that no time is left for another call. It is the
+// last attempt of the others, which must not fail without having been sent.
+func TestASlowProviderCostsTheRestOfABatchNoAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		claims := make([]*store.Claim, 10)
+		for i := range claims {
+			claims[i] = &store.Claim{ID: int64(i), Attempt: 3, MaxAttempts: 3}
+		}
+		sender := Sender{Send: func(_ context.Context, part []*store.Claim) ([]Result, error) {
+			<-time.After(600 * time.Millisecond)
+			return make([]Result, len(part)), nil
+		}}
+		sent := 0
+		for _, r := range sender.Deliver(ctx, claims) {
+			if r.Err == nil {
+				sent++
+			} else {
+				require.True(t, policy.FailureOf(r.Err).Unattempted)
+			}
+		}
+		require.Equal(t, 1, sent)
+	})
+}

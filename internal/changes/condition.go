@@ -1,0 +1,98 @@
+package changes
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// These patterns search SQL without parsing it.
+var (
+	// quoted matches names, strings and comments, except the comments that MySQL executes.
+	quoted = regexp.MustCompile("`[^`]*`" +
+		`|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|(?:--\s|#).*|/\*[^!M](?s:.*?)\*/`)
+	word         = regexp.MustCompile(`\w+`)
+	functionCall = regexp.MustCompile(`(\w+)\s*\(`)
+	// outsideRow matches subqueries, outer joins, variables, sequences and the clock.
+	outsideRow = regexp.MustCompile(`(?i)@|\b(SELECT|TABLE|LEFT|RIGHT|NEXT\s+VALUE|NEXTVAL|` +
+		`SYSDATE|(CURRENT_|LOCAL|UTC_)(DATE|TIME|TIMESTAMP))\b`)
+	ordering     = regexp.MustCompile(`(?i)\b(ORDER\s+BY|LIMIT)\b`)
+	unrepeatable = regexp.MustCompile(`(?i)\b(RAND|RANDOM_BYTES|UUID|UUID_SHORT)\s*\(|:=`)
+	subquery     = regexp.MustCompile(`(?i)\(\s*(SELECT|WITH)\b`)
+)
+
+// pure are the keywords that can precede a parenthesis, and common functions whose results depend
+// only on their arguments.
+var pure = strings.Fields(`AND OR NOT IN ON USING INDEX BETWEEN LIKE
+	CAST COALESCE CONCAT DATE IFNULL LENGTH LOWER TRIM UPPER
+	JSON_ARRAY JSON_CONTAINS JSON_EXTRACT JSON_UNQUOTE`)
+
+// stable reports whether a statement of MySQL selects rows by nothing but their own values. A
+// locking SELECT then finds the rows that the write would, and they match for as long as they are
+// locked. If in doubt, it reports false.
+func (s *statement) stable() bool {
+	sql := unquoted(s.tables()) + "," + s.clauseText("WHERE")
+	for _, call := range functionCall.FindAllStringSubmatch(sql, -1) {
+		if !slices.Contains(pure, strings.ToUpper(call[1])) {
+			return false
+		}
+	}
+	return !outsideRow.MatchString(sql+" "+s.clauseText("ORDER BY")) && s.groupable()
+}
+
+// usesView reports whether one of the tables of a statement of MySQL is a view.
+func (s *statement) usesView() (bool, error) {
+	tables := s.tables()
+	if known, ok := s.views.Load(tables); ok {
+		return known.(bool), nil
+	}
+	found, err := s.read("SELECT 1 FROM information_schema.VIEWS "+
+		"WHERE TABLE_SCHEMA=DATABASE() AND TABLE_NAME IN ?", word.FindAllString(tables, -1))
+	if err != nil {
+		return false, err
+	}
+	s.views.Store(tables, len(found.rows) > 0)
+	return len(found.rows) > 0, nil
+}
+
+// hasSubquery reports whether a subquery takes part in selecting the rows.
+func (s *statement) hasSubquery() bool {
+	return subquery.MatchString(s.tables() + s.clauseText("WHERE") + s.clauseText("ORDER BY"))
+}
+
+// random reports whether the condition is known to select other rows each time.
+func (s *statement) random() bool { return unrepeatable.MatchString(s.clauseText("WHERE")) }
+
+// groupable reports whether the condition can be put in parentheses. The application may have
+// appended the following clauses to its text.
+func (s *statement) groupable() bool {
+	return !ordering.MatchString(withoutSubqueries(s.clauseText("WHERE")))
+}
+
+// clauseText returns the SQL of a clause for the patterns, without its keyword.
+func (s *statement) clauseText(name string) string {
+	q := s.blank()
+	q.Build(name)
+	return unquoted(strings.Replace(q.SQL.String(), name, "", 1))
+}
+
+// unquoted replaces quoted names, strings and comments, so that none is mistaken for a keyword.
+func unquoted(sql string) string { return quoted.ReplaceAllString(sql, " quoted ") }
+
+// withoutSubqueries removes the subqueries from SQL, with their parentheses.
+func withoutSubqueries(sql string) string {
+	at := subquery.FindStringIndex(sql)
+	if at == nil {
+		return sql
+	}
+	end := at[1]
+	for depth := 1; depth > 0 && end < len(sql); end++ {
+		switch sql[end] {
+		case '(':
+			depth++
+		case ')':
+			depth--
+		}
+	}
+	return sql[:at[0]] + withoutSubqueries(sql[end:])
+}

@@ -1,0 +1,36 @@
+package dbconn
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"gorm.io/gorm"
+)
+
+// DefersTransactions reports whether db is known to open a SQLite file with the drivers' default
+// of deferred transactions. Such a transaction fails at its first write, regardless of the busy
+// timeout, if another connection has written since its first read.
+//
+// No statement reveals the setting, so it is read from the DSN. The result is false if the DSN is
+// unknown or sets _txlock, and for a single connection or a database in memory.
+func DefersTransactions(db *gorm.DB) bool {
+	dialector := reflect.Indirect(reflect.ValueOf(db.Dialector))
+	if db.Dialector.Name() != "sqlite" || dialector.Kind() != reflect.Struct {
+		return false
+	}
+	field := func(name string) string {
+		if f := dialector.FieldByName(name); f.Kind() == reflect.String {
+			return f.String()
+		}
+		return ""
+	}
+	dsn := field("DSN")
+	has := func(part string) bool { return strings.Contains(dsn, part) }
+	if dsn == "" || !slices.Contains([]string{"", "sqlite", "sqlite3"}, field("DriverName")) ||
+		has("_txlock=") || has(":memory:") || has("mode=memory") || has("vfs=memdb") {
+		return false
+	}
+	pool, err := db.DB()
+	return err == nil && pool.Stats().MaxOpenConnections != 1
+}

@@ -1,0 +1,53 @@
+// Package reports decides what a provider's delivery report means. The codes are those that the
+// status handlers of the transports store.
+package reports
+
+import "strings"
+
+// Meaning is what a report says about its message and its recipient.
+type Meaning struct {
+	Lost      bool // the message did not arrive, and the provider has stopped trying
+	Permanent bool // the recipient cannot or does not want to receive further messages
+}
+
+// Interpret returns the meaning of a report's status and code. A bounce with an unknown code is a
+// hard bounce.
+func Interpret(status, code string) Meaning {
+	kind, _, _ := strings.Cut(code, "/")
+	switch status {
+	case "failed":
+		return Meaning{Lost: true}
+	case "bounced":
+		if perhapsDelivered[code] {
+			return Meaning{}
+		}
+		return Meaning{Lost: true, Permanent: !softBounces[kind]}
+	case "complained":
+		return Meaning{Permanent: !notComplaints[code]}
+	}
+	return Meaning{}
+}
+
+// perhapsDelivered has the codes of bounces that can follow a successful delivery.
+var perhapsDelivered = map[string]bool{
+	"Transient/General": true, // SES and Resend, also for an automatic reply
+	"SpamNotification":  true, // Postmark: delivered, and then filtered
+	"VirusNotification": true, // Postmark: a scanner's warning
+}
+
+// softBounces has the first parts of the codes of bounces that are about the message, the sender or
+// a passing condition. The provider reports them once it has given up on the message.
+var softBounces = map[string]bool{
+	// SES and Resend
+	"Transient": true, "Undetermined": true,
+	// SendGrid
+	"blocked": true, "expired": true,
+	// Postmark
+	"SoftBounce": true, "DnsError": true, "Unknown": true, "Blocked": true, "DMARCPolicy": true,
+	"Unconfirmed": true, "SMTPApiError": true, "InboundError": true,
+	"TemplateRenderingFailed": true,
+}
+
+// notComplaints has the feedback types that SES reports as complaints although the recipient has
+// not objected to the message.
+var notComplaints = map[string]bool{"not-spam": true, "auth-failure": true}

@@ -1,0 +1,32 @@
+package reports
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestInterpret(t *testing.T) {
+	for want, reports := range map[Meaning][]string{
+		{Lost: true, Permanent: true}: {
+			"bounced", "bounced Permanent/General", "bounced Permanent/Suppressed", "bounced bounce",
+			"bounced bounce/5.1.1", "bounced HardBounce", "bounced BadEmailAddress", "bounced 550",
+		},
+		{Lost: true}: {
+			"failed", "failed 131026", "failed old", "bounced Transient/MailboxFull",
+			"bounced Transient/MessageTooLarge", "bounced Undetermined/Undetermined",
+			"bounced blocked", "bounced blocked/5.7.1", "bounced SoftBounce", "bounced DMARCPolicy",
+		},
+		{Permanent: true}: {"complained", "complained abuse"},
+		{}: {
+			"", "delivered", "bounced Transient/General", "bounced SpamNotification",
+			"complained not-spam", "complained auth-failure",
+		},
+	} {
+		for _, report := range reports {
+			status, code, _ := strings.Cut(report, " ")
+			require.Equal(t, want, Interpret(status, code), report)
+		}
+	}
+}

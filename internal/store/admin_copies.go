@@ -1,0 +1,153 @@
+package store
+
+import (
+	"database/sql"
+	"slices"
+
+	"gorm.io/gorm"
+)
+
+// The content of a message can be in several records, and erasure has to find them:
+//
+//   - SendAgain links an original and its copy by copy_id and replaces.
+//   - The idempotency keys of routed copies begin with the key of their message.
+//   - A record that has taken over the key of a cancelled or expired one links to it by replaces.
+
+var (
+	anyRecord = condition{"id > 0", nil}
+	inFlight  = condition{"status = 'processing'", nil}
+)
+
+// personal reports whether the filter names messages or a recipient, so that erasure follows links.
+func (f Filter) personal() bool { return f.few() || f.MessageID != "" || f.Recipient != "" }
+
+// erasable selects the records from which an erasure starts. A link can lead on from one that has
+// no content.
+func (f Filter) erasable() condition {
+	if f.personal() {
+		return anyRecord
+	}
+	return condition{hasContent, nil}
+}
+
+// toErase returns the ids of the selected records and of those that were resent from or as them.
+//
+// An erased record has no recipient, so it could not lead another call with this filter to a copy
+// for another address. Such copies therefore come first, and while one matches busy, its whole
+// chain is left out.
+func (s *Store) toErase(db *gorm.DB, f Filter, busy condition) ([]int64, error) {
+	selected, err := s.idsOf(db, f, f.erasable(), 0)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.withResent(db, f, selected)
+	if err != nil || f.Recipient == "" {
+		return all, err
+	}
+	linked := without(all, selected)
+	kept, err := s.among(db, linked, "id", busy)
+	if err == nil {
+		kept, err = s.withResent(db, f, kept)
+	}
+	return without(append(linked, selected...), kept), err
+}
+
+// withResent returns ids, in order, with the originals and the copies of SendAgain that they link
+// to. For a filter by idempotency key, it also adds the earlier holders of the key.
+func (s *Store) withResent(db *gorm.DB, f Filter, ids []int64) ([]int64, error) {
+	copied := condition{"copy_id > id", nil}
+	earlier := copied
+	if f.IdempotencyKey != "" && f.Recipient == "" {
+		earlier = anyRecord
+		if f.Topic != "" { // the caller may be confined to it, and keys are shared between topics
+			earlier = condition{"topic = ?", []any{f.Topic}}
+		}
+	}
+	for latest := ids; f.personal() && len(latest) > 0; {
+		copies, err := s.among(db, latest, "copy_id", copied)
+		if err != nil {
+			return nil, err
+		}
+		originals, err := s.among(db, latest, "replaces", condition{"replaces > 0", nil})
+		if err == nil {
+			originals, err = s.among(db, originals, "id", earlier)
+		}
+		if err != nil {
+			return nil, err
+		}
+		latest = without(append(copies, originals...), ids)
+		ids = union(ids, latest)
+	}
+	return ids, nil
+}
+
+// keysAtOnce is the number of idempotency keys that one statement looks up.
+const keysAtOnce = 50
+
+// withRouted returns ids, in order, with the records of the same tenant that a route has made of
+// the same messages. Only a message with an idempotency key leaves a trace of its copies.
+func (s *Store) withRouted(db *gorm.DB, f Filter, ids []int64) ([]int64, error) {
+	ids, err := s.withResent(db, f, ids) // only the original has the key
+	if err != nil {
+		return nil, err
+	}
+	keys, err := s.originalKeys(db, ids)
+	if err != nil {
+		return nil, err
+	}
+	for tenant, keys := range keys {
+		slices.Sort(keys)
+		for part := range slices.Chunk(slices.Compact(keys), keysAtOnce) {
+			term := s.keyOrCopy("idempotency_key", part[0])
+			for _, key := range part[1:] {
+				term = either(term, s.keyOrCopy("idempotency_key", key))
+			}
+			var found []int64
+			err := s.where(session(db), []condition{{s.sql[tenantTerm], []any{tenant}}, term}).
+				Pluck("id", &found).Error
+			if err != nil {
+				return nil, err
+			}
+			ids = append(ids, found...)
+		}
+	}
+	return union(ids, nil), nil
+}
+
+// originalKeys returns the idempotency keys with which records were enqueued, by tenant.
+func (s *Store) originalKeys(db *gorm.DB, ids []int64) (map[string][]string, error) {
+	keys := map[string][]string{}
+	for part := range slices.Chunk(ids, DefaultChunk) {
+		rows, err := s.where(session(db), []condition{s.withIDs(part)}).
+			Where("idempotency_key IS NOT NULL").
+			Select(s.sql[tenantText] + ", idempotency_key").Rows()
+		err = scanAll(rows, err, func(rows *sql.Rows) error {
+			var tenant sql.NullString
+			var key string
+			err := rows.Scan(&tenant, &key)
+			keys[tenant.String] = append(keys[tenant.String], s.options.OriginalKey(key))
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return keys, nil
+}
+
+// among returns a column of those records that have one of the ids and match the terms.
+func (s *Store) among(
+	db *gorm.DB, ids []int64, column string, terms ...condition,
+) ([]int64, error) {
+	db = session(db)
+	var all []int64
+	for part := range slices.Chunk(ids, DefaultChunk) {
+		var found []int64
+		matching := s.where(db, append([]condition{s.withIDs(part)}, terms...))
+		if err := matching.Order("id").Pluck(column, &found).Error; err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}

@@ -1,0 +1,86 @@
+package store
+
+import (
+	"database/sql"
+
+	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
+)
+
+// The numbers of recent losses from which a topic counts as rejecting.
+const (
+	manyDefects    = 10 // rejections of a template or a payload, which no recipient can cause
+	manyRejections = 20 // of any kind, if fewer messages were sent
+	manyExpired    = 10 // if fewer than sentPerExpired were sent for each
+	sentPerExpired = 20
+)
+
+// lossesAmong is how many of the newest records that ended unsent markRejecting reads.
+const lossesAmong = 10_000
+
+// recentResults counts what became of a topic's messages within recentWindow.
+type recentResults struct{ sent, rejected, defects, expired int64 }
+
+// rejecting reports whether more messages were lost than a few bad recipients explain.
+func (r recentResults) rejecting() bool {
+	return r.defects >= manyDefects || r.rejected >= manyRejections && r.rejected > r.sent ||
+		r.expired >= manyExpired && r.expired*sentPerExpired > r.sent
+}
+
+// markRejecting marks the topics in which too many messages were rejected or have expired within
+// recentWindow.
+func (s *Store) markRejecting(db *gorm.DB, found counts) error {
+	losses, err := s.recentLosses(db, min(found.limit, lossesAmong))
+	if err != nil || len(losses) == 0 {
+		return err
+	}
+	var minutes []MinuteStats
+	_ = optional(db, func(db *gorm.DB) (err error) { // the role may lack the privilege
+		minutes, err = s.Minutes(db, recentWindow)
+		return err
+	})
+	for _, m := range minutes {
+		if r := losses[m.Topic]; r != nil {
+			r.sent += m.Sent
+		}
+	}
+	for topic, r := range losses {
+		if r.rejecting() {
+			found.of(topic).Rejecting = true
+		}
+	}
+	return nil
+}
+
+// recentLosses counts by topic among the newest records that ended unsent, at most limit. Failed
+// ones only count toward the limit, so that it bounds what is read.
+func (s *Store) recentLosses(db *gorm.DB, limit int) (map[string]*recentResults, error) {
+	since, err := s.Clock(db, -recentWindow)
+	if err != nil {
+		return nil, err
+	}
+	lost := Filter{AnyTenant: true, Unsuppressed: true, EndedFrom: since, Statuses: []policy.Status{
+		policy.StatusRejected, policy.StatusFailed, policy.StatusExpired,
+	}}
+	losses := map[string]*recentResults{}
+	err = s.eachFailed(db, lost, func(part []condition) (enough bool, err error) {
+		newest := s.where(db, append(part, s.conditions(lost)...)).
+			Select("topic, status, last_error_category").Order("dead_at DESC, id DESC").Limit(limit)
+		err = collect(db, func(rows *sql.Rows) error {
+			var topic string
+			var read int
+			var n recentResults
+			err := rows.Scan(&topic, &read, &n.rejected, &n.defects, &n.expired)
+			if losses[topic] == nil {
+				losses[topic] = &recentResults{}
+			}
+			losses[topic].rejected += n.rejected
+			losses[topic].defects += n.defects
+			losses[topic].expired += n.expired
+			limit -= read
+			return err
+		}, s.sql[lossesSQL], newest)
+		return limit == 0, err
+	})
+	return losses, err
+}

@@ -1,0 +1,124 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"time"
+)
+
+// Candidate is a due record that could be the probe of an open breaker.
+type Candidate struct {
+	ID          int64     // of the record
+	TenantID    string    // owner of the message
+	Type        string    // template name or event type
+	OrderingKey string    // empty: none
+	DueAt       time.Time // by the database's clock
+	Failures    int       // attempts in its history, which keeps the last eight
+	// When an unfinished record of its type, and of its tenant, last failed; zero: none has.
+	TypeFailed, TenantFailed time.Time
+}
+
+// candidateWindow is how many entries Candidates reads from each claim index.
+const candidateWindow = 10_000
+
+// Candidates returns records of a topic that a claim could take now, not considering held lanes. Of
+// an ordering key, it returns only the first record. In a large backlog, it looks among the newest
+// records, where those that arrived after a broken mailing are.
+func (q *Queue) Candidates(ctx context.Context, topic string) ([]Candidate, error) {
+	due := condition{unordered + " AND due_at <= " + q.engine.now(), nil}
+	found, _, err := q.candidates(ctx, topic, "due_at DESC, id DESC", due)
+	if err != nil {
+		return nil, err
+	}
+	first, err := q.keyedCandidates(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	found = append(found, first...)
+	return found, q.addLastFailures(ctx, topic, found)
+}
+
+// keyedCandidates reads in the order of the keys, because only that shows which record is the first
+// of its key. If there are too many, it starts at the key of the newest record that has not failed.
+func (q *Queue) keyedCandidates(ctx context.Context, topic string) ([]Candidate, error) {
+	key := q.engine.openKey()
+	open := condition{ordered + " AND " + key + " IS NOT NULL", nil}
+	found, more, err := q.candidates(ctx, topic, key+", id", open)
+	if err != nil || !more {
+		return found, err
+	}
+	var newest []string
+	untried := keyed + " AND failing_since IS NULL AND due_at <= " + q.engine.now()
+	err = q.where(q.session(ctx), []condition{{"topic = ?", []any{topic}}, open, {untried, nil}}).
+		Order("due_at DESC").Limit(1).Pluck("ordering_key", &newest).Error
+	if err != nil || len(newest) == 0 {
+		return found, err
+	}
+	from := condition{key + " >= ?", []any{newest[0]}}
+	later, _, err := q.candidates(ctx, topic, key+", id", open, from)
+	return append(found, later...), err
+}
+
+// addLastFailures sets TypeFailed and TenantFailed from the newest failing records of the topic.
+func (q *Queue) addLastFailures(ctx context.Context, topic string, candidates []Candidate) error {
+	terms := []condition{{"topic = ?", []any{topic}}, {q.sql[failingTerm], nil}}
+	newest := q.where(q.session(ctx), terms).Select(q.sql[tenantText] + ", type, history").
+		Order("failing_since DESC").Limit(candidateWindow)
+	if q.sql[failingFrom] != "" {
+		newest = newest.Table(q.sql[failingFrom])
+	}
+	types := map[string]time.Time{}
+	tenants := map[string]time.Time{}
+	rows, err := newest.Rows()
+	err = scanAll(rows, err, func(rows *sql.Rows) error {
+		var tenant, kind string
+		var history []byte
+		err := rows.Scan(intoText(&tenant), intoText(&kind), &history)
+		for _, f := range failuresOf(history) {
+			if f.At.After(types[kind]) {
+				types[kind] = f.At
+			}
+			if f.At.After(tenants[tenant]) {
+				tenants[tenant] = f.At
+			}
+		}
+		return err
+	})
+	for i, c := range candidates {
+		candidates[i].TypeFailed = types[c.Type]
+		candidates[i].TenantFailed = tenants[c.TenantID]
+	}
+	return err
+}
+
+// candidates reads one window of records, and reports whether it was full.
+func (q *Queue) candidates(
+	ctx context.Context, topic, order string, terms ...condition,
+) (found []Candidate, full bool, err error) {
+	now := q.engine.now()
+	columns := []string{
+		"id", q.sql[tenantText], "type", "ordering_key", q.engine.exact("due_at"), "history",
+		"dead_at IS NULL AND due_at <= " + now + " AND coalesce(leased_until <= " + now + ", true)",
+	}
+	terms = append([]condition{{"topic = ?", []any{topic}}}, terms...)
+	rows, err := q.where(q.session(ctx), terms).
+		Select(strings.Join(columns, ", ")).Order(order).Limit(candidateWindow).Rows()
+	previousKey := ""
+	read := 0
+	err = scanAll(rows, err, func(rows *sql.Rows) error {
+		var c Candidate
+		var history []byte
+		var free bool
+		err := rows.Scan(&c.ID, intoText(&c.TenantID), intoText(&c.Type), intoText(&c.OrderingKey),
+			intoTime(&c.DueAt), &history, &free)
+		if free && (c.OrderingKey == "" || c.OrderingKey != previousKey) {
+			c.Failures = len(failuresOf(history))
+			found = append(found, c)
+		}
+		previousKey = c.OrderingKey
+		read++
+		return err
+	})
+	return found, read == candidateWindow, err
+}

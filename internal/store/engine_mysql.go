@@ -1,0 +1,175 @@
+package store
+
+import (
+	"cmp"
+	"database/sql"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
+)
+
+// mysql is the engine for MySQL 8.0.20 and MariaDB 10.6, or later. Times are in UTC and are passed
+// as texts, so that neither the time zone of the session nor the driver's options parseTime and loc
+// matter.
+//
+// An UPDATE cannot return rows, so the outbox's own writes are short transactions of two
+// statements. They are READ COMMITTED: under the default level, a claim would lock the gaps into
+// which applications insert.
+type mysql struct{}
+
+// mysqlTime is the layout of times in MySQL.
+const mysqlTime = "2006-01-02 15:04:05.000000"
+
+func (mysql) quote(name string) string { return "`" + strings.ReplaceAll(name, ".", "`.`") + "`" }
+
+func (mysql) now() string { return `UTC_TIMESTAMP(6)` }
+
+func (m mysql) after(microseconds string) string {
+	return "(" + m.now() + " + INTERVAL " + microseconds + " MICROSECOND)"
+}
+
+func (mysql) subquery(expression string) string { return expression }
+
+func (mysql) exact(column string) string { return `CAST(` + column + ` AS CHAR)` }
+
+func (mysql) idType() string { return "identity" }
+
+func (mysql) schemas() bool { return true }
+
+// columnType returns texts as varchar, which is short enough for an index. JSON is stored as text,
+// because MySQL's own type rounds large numbers.
+func (mysql) columnType(c column) string {
+	switch {
+	case c.typ == "jsonb" && c.name == "": // CAST does not accept longtext
+		return "char"
+	case c.typ == "text" && c.name == "": // outside a table, which would set the character set
+		return "varchar(255) CHARACTER SET utf8mb4"
+	case c.name == "recipient", c.name == "last_error_text":
+		return "varchar(2000)"
+	case c == callColumn: // too long for a varchar, and in no index
+		return "text"
+	case c.name == "ordering_key": // the limit of a key; with more, an index would be too long
+		return "varchar(200)"
+	}
+	return cmp.Or(mysqlTypes[c.typ], c.typ)
+}
+
+// mysqlTypes maps the types of columns to those of MySQL. Other types have the same name.
+var mysqlTypes = map[string]string{
+	"identity": "bigint AUTO_INCREMENT", "uuid": "char(36)", "jsonb": "longtext",
+	"timestamptz": "datetime(6)", "text": "varchar(255)",
+}
+
+func (mysql) param(t time.Time) any {
+	if t.IsZero() {
+		return "0001-01-01 00:00:00" // a row from SQL can be due at Go's zero time
+	}
+	return t.UTC().Format(mysqlTime)
+}
+
+func (mysql) idsParam(ids []int64) any { return gorm.Expr(idList(ids)) }
+
+// idList returns ids as an SQL list, because the number of parameters is limited.
+func idList(ids []int64) string {
+	list := make([]byte, 0, 10*len(ids)+2)
+	for _, id := range ids {
+		list = strconv.AppendInt(append(list, ','), id, 10)
+	}
+	if len(list) == 0 {
+		return "(NULL)"
+	}
+	list[0] = '('
+	return string(append(list, ')'))
+}
+
+// claimers returns one, because recording takes longer than claiming. With a second claim at the
+// same time, a drain on MySQL is a tenth slower, and on MariaDB no faster.
+func (mysql) claimers() int { return 1 }
+
+func (mysql) isolation() sql.IsolationLevel { return sql.LevelReadCommitted }
+
+// ofIDs puts ids into a statement.
+func ofIDs(statement string, ids []int64) string {
+	return strings.ReplaceAll(statement, "{ids}", idList(ids))
+}
+
+func (m mysql) write(db *gorm.DB, statement string, args ...any) (ids []int64, err error) {
+	find, change, _ := strings.Cut(statement, ";")
+	err = m.chunk(db, func(tx *gorm.DB) error {
+		if ids, err = (returning{}).write(tx, find, args...); err != nil || len(ids) == 0 {
+			return err
+		}
+		return execute(tx, ofIDs(change, ids), args...).Error
+	})
+	return ids, err
+}
+
+// takeTokens refills the bucket of each lane, takes tokens from it, and reads how many were granted
+// and how many are left.
+func (m mysql) takeTokens(
+	s *Store, db *gorm.DB, topic string, rate policy.Rate, wanted []Tokens,
+) (granted []Tokens, err error) {
+	parts := strings.Split(s.sql[takeTokensSQL], ";")
+	err = m.chunk(db, func(tx *gorm.DB) error {
+		granted = nil
+		for _, w := range wanted {
+			args := []any{
+				topic, w.Tenant, rate.Burst, rate.PerSecond, w.Count, Thousandths(rate.PerSecond),
+			}
+			for _, statement := range parts[:2] {
+				if err := execute(tx, statement, args...).Error; err != nil {
+					return err
+				}
+			}
+			var left int64
+			if err := collectRow(tx, parts[2], args, &w.Count, &left); err != nil {
+				return err
+			}
+			w.Left = float64(left) / 1e6
+			granted = append(granted, w)
+		}
+		return nil
+	})
+	return granted, err
+}
+
+// lock finds the records first and then locks them by id. Locking a range would block inserts into
+// it until the caller's transaction ends.
+func (mysql) lock(s *Store, query *gorm.DB) (ids []int64, err error) {
+	err = query.Session(&gorm.Session{}).Pluck("id", &ids).Error
+	if err != nil || len(ids) == 0 {
+		return nil, err
+	}
+	var locked []int64
+	for part := range slices.Chunk(ids, DefaultChunk) {
+		more, err := returning{}.lock(s, s.byIDs(query.Session(&gorm.Session{}), part))
+		if err != nil {
+			return nil, err
+		}
+		locked = append(locked, more...)
+	}
+	slices.Sort(locked)
+	return slices.DeleteFunc(ids, func(id int64) bool { // keeps the order of the query
+		_, ok := slices.BinarySearch(locked, id)
+		return !ok
+	}), nil
+}
+
+// unlocked locks the records before the UPDATE, because an UPDATE cannot read its own table.
+func (m mysql) unlocked(s *Store, query *gorm.DB) (condition, error) {
+	ids, err := m.lock(s, query)
+	return s.withIDs(ids), err
+}
+
+func (m mysql) deleteUnlocked(s *Store, db *gorm.DB, terms []condition) (int64, error) {
+	ids, err := m.lock(s, s.where(db, terms))
+	if err != nil || len(ids) == 0 {
+		return 0, err
+	}
+	deleted := db.Exec(ofIDs(s.sql[deleteIDsSQL], ids))
+	return deleted.RowsAffected, deleted.Error
+}

@@ -1,0 +1,273 @@
+package store
+
+import (
+	"database/sql"
+	"slices"
+
+	"gorm.io/gorm"
+)
+
+// MySQL cannot find the first records of each ordering key or tenant in one statement. A walking
+// claim therefore reads its index in parts, and picks the records here.
+
+// claimOrdered locks the first record of each key, and then the other records of the keys where it
+// succeeded. If two claims meet at a key, one of them therefore gets it.
+//
+// Between the walk and the lock, another claim may have taken a record that was committed late and
+// is in front of the locked one. The check finds such records. No claim can take one later, because
+// it would have to lock the same record.
+func (m mysql) claimOrdered(c claiming) (claims []*Claim, next string, err error) {
+	claims, err = m.lockAndLease(c, func(c claiming) ([]*Claim, error) {
+		keys, following, err := walk(c, claimOrderedSQL, max(c.Run, leastWindow),
+			func(part []group) ([]group, error) { return chooseKeys(c, c.text(freeKeysSQL), part) })
+		lock := c.text(freeKeysSQL) + " @locking"
+		for _, statement := range []string{lock, c.text(firstOfKeysSQL)} {
+			if err == nil {
+				keys, err = chooseKeys(c, statement, keys)
+			}
+		}
+		if next = following; err != nil {
+			return nil, err
+		}
+		return lockRuns(c, keys)
+	})
+	return claims, next, err
+}
+
+// chooseKeys returns the keys whose first records the statement returns.
+func chooseKeys(c claiming, statement string, keys []group) (chosen []group, err error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	for _, k := range keys {
+		c.ids = append(c.ids, k.ids[0])
+	}
+	ids, err := returning{}.write(c.db, statement, c.params())
+	found := make(map[int64]bool, len(ids))
+	for _, id := range ids {
+		found[id] = true
+	}
+	for _, k := range keys {
+		if found[k.ids[0]] {
+			chosen = append(chosen, k)
+		}
+	}
+	return chosen, err
+}
+
+// candidate is a locked record with an ordering key.
+type candidate struct {
+	*Claim
+	due, leased bool
+}
+
+// lockRuns locks the records of the groups, and returns those to claim. It takes a key only if it
+// has locked all its due records and none is leased. A record that is locked, or has changed since
+// the walk, may be part of another run.
+func lockRuns(r claiming, groups []group) (claims []*Claim, err error) {
+	for _, g := range groups {
+		r.ids = append(r.ids, g.ids...)
+	}
+	if len(r.ids) == 0 {
+		return nil, nil
+	}
+	locked := make(map[int64]candidate, len(r.ids))
+	row := claimRow{most: r.Bytes}
+	var c candidate
+	err = collect(r.db, func(rows *sql.Rows) error {
+		c.Claim, err = row.scan(rows, &c.due, &c.leased)
+		locked[c.ID] = c
+		return err
+	}, r.text(lockRunsSQL), r.params())
+	if err == nil && len(locked) < len(r.ids) {
+		err = addScheduled(r, locked)
+	}
+	for _, g := range groups {
+		claims = append(claims, freeRun(locked, g.ids, min(r.Run, r.Limit-len(claims)))...)
+	}
+	return claims, err
+}
+
+// addScheduled adds the records that could not be locked but that no claim has, because they are
+// not due yet or have just been withdrawn. A key that keeps being replaced always has one, which
+// must not hold up the due records before it.
+func addScheduled(r claiming, locked map[int64]candidate) error {
+	r.ids = slices.DeleteFunc(slices.Clone(r.ids), func(id int64) bool {
+		return locked[id].Claim != nil
+	})
+	ids, err := returning{}.write(r.db, r.text(scheduledSQL), r.params())
+	for _, id := range ids {
+		locked[id] = candidate{}
+	}
+	return err
+}
+
+// freeRun returns the due records at the beginning of a key, at most limit. It returns none if the
+// key is not free.
+func freeRun(locked map[int64]candidate, ids []int64, limit int) (run []*Claim) {
+	due := true
+	for _, id := range ids {
+		c, ok := locked[id]
+		if !ok || c.leased {
+			return nil
+		}
+		due = due && c.due
+		if due && len(run) < limit {
+			run = append(run, c.Claim)
+		}
+	}
+	return run
+}
+
+// leastShare is the lowest limit for the records of a tenant in a large claim, because a statement
+// for each record would be slow. In a small claim it is a tenth of the claim.
+const leastShare = 10
+
+// claimFair locks the records of small tenants by id. A tenant with more records than its share has
+// a statement of its own, which skips the records that other workers have claimed.
+func (m mysql) claimFair(c claiming) (claims []*Claim, next string, err error) {
+	c.Run = max(c.Run, min(c.Limit/10, leastShare))
+	claims, err = m.lockAndLease(c, func(c claiming) ([]*Claim, error) {
+		groups, following, err := walk(c, claimFairSQL, c.Run,
+			func(part []group) ([]group, error) { return part, nil })
+		if next = following; err != nil {
+			return nil, err
+		}
+		args := c.params()
+		for _, g := range groups {
+			share := min(c.Run, c.Limit-len(c.ids))
+			if g.more && len(g.ids) > 0 {
+				args["tenant"], args["share"] = g.name, share
+				if g.ids, err = (returning{}).write(c.db, c.text(lockShareSQL), args); err != nil {
+					return nil, err
+				}
+			}
+			c.ids = append(c.ids, g.ids[:min(share, len(g.ids))]...)
+		}
+		if len(c.ids) == 0 {
+			return nil, nil
+		}
+		return c.scan(lockTenantsSQL)
+	})
+	return claims, next, err
+}
+
+// group contains the first records of an ordering key or a tenant.
+type group struct {
+	name string  // the key or the tenant
+	ids  []int64 // in the order of the index
+	more bool    // the index may have further records
+
+	later int // records behind ids that are not due; only for tenants
+}
+
+// A claim ends after maxReads parts or maxWalked records, so that it stays short if many keys are
+// blocked. A part has at most maxPart records, or as many as the claim can take.
+const (
+	maxReads  = 100
+	maxWalked = 20_000
+	maxPart   = 1000
+)
+
+// manyLater is the number of records that are not due from which skipping the rest of a tenant is
+// worth a statement. A paused type or a scheduled campaign leaves that many in each tenant.
+const manyLater = 50
+
+// walk returns groups with enough records for a claim, beginning with c.After. next is the group
+// after them, or empty at the end of the index. window is the maximum number of records per group.
+// Free selects the groups of a part from which a claim can take records.
+//
+// A part has records of many groups. If it has those of a single one, the next part is short,
+// because the following groups are probably as large.
+func walk(
+	c claiming, statement query, window int, free func(part []group) ([]group, error),
+) (groups []group, next string, err error) {
+	long := max(c.Limit, window) + 1
+	size := long
+	from := c.After
+	operator := ">="
+	found := 0
+	args := c.params()
+	for reads, walked := 0, 0; reads < maxReads && walked < maxWalked; reads++ {
+		args["after"], args["operator"], args["size"] = from, gorm.Expr(operator), size
+		part, read, err := readGroups(c.db, c.text(statement), args)
+		if err != nil || len(part) == 0 {
+			return groups, "", err
+		}
+		walked += read
+		end := read < size
+		following := ""
+		long = max(long, min(2*long, maxPart))
+		switch last := len(part) - 1; {
+		case end:
+		case part[last].later >= manyLater:
+			size = min(2*manyLater, window+1)
+		case last > 0: // the last group is read again, because some of it may be missing
+			following = part[last].name
+			part = part[:last]
+			size = long
+		default:
+			part[0].more = true
+			size = window + 1
+		}
+		from = part[len(part)-1].name
+		operator = ">"
+		part, err = free(part)
+		if err != nil {
+			return nil, "", err
+		}
+		for _, g := range part {
+			if found >= c.Limit {
+				return groups, g.name, nil
+			}
+			groups = append(groups, g.first(window))
+			found += g.share(c.Run)
+		}
+		if end || found >= c.Limit && following != "" {
+			return groups, following, nil
+		}
+	}
+	return groups, from, nil
+}
+
+// share returns how many records a claim can expect from the group, at most run.
+func (g group) share(run int) int {
+	if g.more && g.later == 0 {
+		return run
+	}
+	return min(len(g.ids), run)
+}
+
+// first returns the group with at most n records.
+func (g group) first(n int) group {
+	if len(g.ids) > n {
+		g.ids = g.ids[:n]
+		g.more = true
+	}
+	return g
+}
+
+// readGroups reads a part of an index. The statement returns the name of the group and the id of
+// each record, or NULL for a record that is not due.
+func readGroups(
+	tx *gorm.DB, statement string, args ...any,
+) (groups []group, read int, err error) {
+	err = collect(tx, func(rows *sql.Rows) error {
+		var name string
+		var id *int64
+		if err := rows.Scan(&name, &id); err != nil {
+			return err
+		}
+		read++
+		if len(groups) == 0 || groups[len(groups)-1].name != name {
+			groups = append(groups, group{name: name})
+		}
+		if last := &groups[len(groups)-1]; id != nil {
+			last.ids = append(last.ids, *id)
+		} else {
+			last.later++
+		}
+		return nil
+	}, statement, args...)
+	return groups, read, err
+}

@@ -1,0 +1,114 @@
+package store
+
+import "gorm.io/gorm"
+
+func (sqlite) columnType(c column) string {
+	switch c.typ {
+	case "identity":
+		return "integer PRIMARY KEY AUTOINCREMENT"
+	case "uuid", "jsonb":
+		return "text"
+	case "timestamptz":
+		return "datetime"
+	default:
+		return c.typ
+	}
+}
+
+func (sqlite) tableOptions() (records, others string) { return "", "" }
+
+func (sqlite) indexes() []index { return partialIndexes }
+
+const sqliteCatalogue = `
+WITH t AS (SELECT ? AS name)
+SELECT 'column ' || c.name FROM t JOIN pragma_table_info(t.name) AS c
+UNION ALL
+SELECT 'index ' || i.name FROM t JOIN sqlite_master AS i ON i.tbl_name = t.name AND i.type = 'index'
+UNION ALL
+SELECT 'guard ' || g.name FROM t JOIN sqlite_master AS g ON g.tbl_name = t.name AND g.type = 'trigger'`
+
+func (sqlite) lacks(s *Store, db *gorm.DB, i index) (create string, err error) {
+	has, err := readCatalogue(db, sqliteCatalogue, s.options.Table)
+	if err != nil || has["index "+i.name] {
+		return "", err
+	}
+	return i.create, nil
+}
+
+func (sqlite) inspect(_ *Store, db *gorm.DB, t table) (catalogue, error) {
+	return readCatalogue(db, sqliteCatalogue, t.name)
+}
+
+func (sqlite) create(s *Store, t table) []string {
+	statements := []string{s.createTable(t)}
+	if t.hasRecords() {
+		statements = append(statements, sqliteGuard(s))
+	}
+	return append(statements, t.createIndexes()...)
+}
+
+func (e sqlite) ensure(s *Store, t table) []string { return e.create(s, t) }
+
+// upgrade returns one change at most, because SQLite locks the whole database for any of them.
+func (e sqlite) upgrade(s *Store, t table, has catalogue) []change {
+	var statements []string
+	name := e.quote(t.name)
+	for _, c := range has.lacks(t) {
+		statements = append(statements, "ALTER TABLE "+name+" ADD COLUMN "+s.define(c))
+	}
+	for _, i := range t.indexes {
+		if !has["index "+i.name] {
+			statements = append(statements, i.create)
+		}
+	}
+	if has.column("receipt_status") {
+		statements = append(statements, s.takeOverReceipts(t)...)
+	}
+	if has["index "+s.oldIndex()] {
+		statements = append(statements, "DROP INDEX IF EXISTS "+e.quote(s.oldIndex()))
+	}
+	if t.hasRecords() && !has["guard "+s.guardName()] {
+		statements = append(statements,
+			"UPDATE "+name+" SET ordering_key = NULL WHERE ordering_key = '' AND "+ordered,
+			sqliteGuard(s))
+	}
+	if statements == nil {
+		return nil
+	}
+	return []change{{statements: statements}}
+}
+
+// sqliteGuard is like postgresGuard. It uses a trigger, because SQLite cannot add a constraint to a
+// table. It also checks that the times are times, because SQLite stores any value in any column.
+// Times are compared as strings, so one with a T before the hour would come up to a day late,
+// and one that sorts before the zero time never.
+func sqliteGuard(s *Store) string {
+	name := s.engine.quote(s.guardName())
+	return s.names().Replace(`CREATE TRIGGER IF NOT EXISTS ` + name + ` BEFORE INSERT ON {table}
+WHEN new.ordering_key = '' OR typeof(new.due_at) <> 'text' OR julianday(new.due_at) IS NULL
+  OR new.expires_at IS NOT NULL AND (typeof(new.expires_at) <> 'text' OR julianday(new.expires_at) IS NULL)
+  OR instr(new.due_at, 'T') OR instr(new.expires_at, 'T') OR new.due_at < '0001-01-01 00:00:00.000+00:00'
+BEGIN SELECT RAISE(ABORT, 'outbox: ordering_key is empty, or due_at or expires_at is not like 2030-01-31 15:04:05'); END`)
+}
+
+// sqliteObstacles describes what makes readers and writers wait for each other. A database in
+// memory needs no journal.
+const sqliteObstacles = `
+SELECT 'the journal mode of SQLite is ' || journal_mode ||
+	', so readers and writers wait for each other; run: PRAGMA journal_mode = WAL'
+FROM pragma_journal_mode WHERE journal_mode NOT IN ('wal', 'memory', 'off')`
+
+// withMigrationLock writes before the migration reads. If a transaction reads first, and another
+// one writes before it does, SQLite rejects its write instead of letting it wait.
+func (sqlite) withMigrationLock(db *gorm.DB, migrate func(db *gorm.DB) error) error {
+	return db.Transaction(func(tx *gorm.DB) error {
+		err := tx.Exec("CREATE TABLE outbox_migration (x)").Error
+		if err == nil {
+			err = tx.Exec("DROP TABLE outbox_migration").Error
+		}
+		if err != nil {
+			return err
+		}
+		return migrate(tx)
+	})
+}

@@ -1,0 +1,61 @@
+package store
+
+import (
+	"database/sql"
+	"strings"
+
+	"gorm.io/gorm"
+)
+
+// Address describes the spellings of an email address or a phone number. SQL cannot parse them, so
+// the conditions of a filter with an Address select only candidates; see Store.confirm.
+type Address struct {
+	Patterns [][]string                  // each spelling contains the strings of one, in order
+	Same     func(recipient string) bool // whether a candidate is a spelling
+}
+
+// escapeLike escapes the wildcards of a pattern.
+var escapeLike = strings.NewReplacer("!", "!!", "%", "!%", "_", "!_")
+
+// addressedTo selects a recipient or, with an Address, the candidates for its spellings.
+func addressedTo(recipient string, a *Address) condition {
+	to := condition{"recipient = ?", []any{recipient}}
+	if a == nil {
+		return to
+	}
+	for _, parts := range a.Patterns {
+		pattern := "%"
+		for _, part := range parts {
+			pattern += escapeLike.Replace(part) + "%"
+		}
+		to = either(to, condition{"lower(recipient) LIKE lower(?) ESCAPE '!'", []any{pattern}})
+	}
+	return to
+}
+
+// confirm narrows terms, which include the conditions of f, to the records that f really selects.
+func (s *Store) confirm(db *gorm.DB, f Filter, terms []condition) ([]condition, error) {
+	if f.Address == nil {
+		return terms, nil
+	}
+	// A record that a search finds by a key is selected whatever its recipient.
+	other := condition{"1 = 0", nil}
+	if f.NamedRecipient {
+		f.NamedRecipient = false
+		other = s.named(f)
+	}
+	ids := []int64{}
+	rows, err := s.where(session(db), terms).
+		Select("id, recipient, CASE WHEN "+other.sql+" THEN 1 ELSE 0 END", other.args...).Rows()
+	err = scanAll(rows, err, func(rows *sql.Rows) error {
+		var id int64
+		var recipient sql.NullString
+		var found bool
+		err := rows.Scan(&id, &recipient, &found)
+		if found || f.Address.Same(recipient.String) {
+			ids = append(ids, id)
+		}
+		return err
+	})
+	return []condition{s.withIDs(ids)}, err
+}

@@ -1,0 +1,50 @@
+package store
+
+import (
+	"slices"
+
+	"gorm.io/gorm"
+)
+
+// Unfinished records are in two indexes. A statement for both would read the whole table instead.
+var backlogIndexes = []condition{{unordered, nil}, {ordered + " AND dead_at IS NULL", nil}}
+
+// backlogConditions returns the terms of a filter for a statement about one of backlogIndexes.
+//
+// On MySQL these indexes also contain the finished records, and a statement can skip those only if
+// it names their topics. Looking the topics up would take a transaction off its shard.
+func (s *Store) backlogConditions(f Filter) []condition {
+	terms := s.conditions(f)
+	if f.Topic != "" || f.few() || s.sql[topicsSQL] == "" || s.sharded {
+		return slices.Clip(terms)
+	}
+	return slices.Clip(append(terms, condition{args: []any{lookup(s.anyTopic)}}))
+}
+
+// anyTopic selects all records by their topics.
+func (s *Store) anyTopic(db *gorm.DB) (condition, error) {
+	topics, err := collectTexts(db, s.sql[topicsSQL])
+	return condition{"topic IN ?", []any{topics}}, err
+}
+
+// waiting returns the ids of the selected unfinished records that match a condition, in order.
+func (s *Store) waiting(db *gorm.DB, f Filter, c condition) ([]int64, error) {
+	return s.waitingIn(db, f, c, backlogIndexes...)
+}
+
+// waitingIn is like waiting, for the records in the indexes with these conditions.
+func (s *Store) waitingIn(
+	db *gorm.DB, f Filter, c condition, indexes ...condition,
+) (all []int64, err error) {
+	for _, index := range indexes {
+		var ids []int64
+		terms := append(s.backlogConditions(f), index, c)
+		err = s.where(session(db), terms).Pluck("id", &ids).Error
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, ids...)
+	}
+	slices.Sort(all)
+	return all, nil
+}

@@ -1,0 +1,69 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
+)
+
+// Tokens is a number of tokens, wanted or granted, for a tenant or a whole topic.
+type Tokens struct {
+	Tenant string  `json:"tenant"` // empty: the topic
+	Count  int     `json:"count"`  // number of tokens
+	Left   float64 `json:"-"`      // if granted: tokens left in the bucket
+}
+
+// clockSlack is the maximum time by which the last refill of a bucket can lie in the future. This
+// happens if a statement has waited for the lock of later ones. A refill beyond that means that the
+// database's clock was set back. The bucket then refills from the current time, because it would
+// otherwise stay empty until the clock has caught up.
+const clockSlack = time.Minute
+
+// TakeTokens takes the wanted tokens, or as many as the rates of their lanes allow now.
+func (q *Queue) TakeTokens(
+	ctx context.Context, topic string, rate policy.Rate, wanted []Tokens,
+) (granted []Tokens, err error) {
+	rate = rate.WithDefaults()
+	// The lock order.
+	slices.SortFunc(wanted, func(a, b Tokens) int { return cmp.Compare(a.Tenant, b.Tenant) })
+	db := q.session(ctx)
+	granted, err = q.engine.takeTokens(q.Store, db, topic, rate, wanted)
+	if err == nil && rate.PerTenant && q.taken.Add(1)%tidyEvery == 0 {
+		_ = q.tidyBuckets(db, topic, rate) // a later call tries again
+	}
+	return granted, err
+}
+
+// tidyEvery is how many calls of TakeTokens for tenants pass between two of tidyBuckets.
+const tidyEvery = 16
+
+// tidyBuckets deletes the buckets of tenants that are full again. A tenant without a row has a full
+// bucket. Each query for topics with work reads all lanes, and there can be a hundred thousand
+// tenants.
+func (s *Store) tidyBuckets(db *gorm.DB, topic string, rate policy.Rate) error {
+	fill := time.Duration(float64(rate.Burst) / rate.PerSecond * float64(time.Second))
+	return db.Exec(s.sql[tidyBucketsSQL], topic, -(fill + clockSlack).Microseconds()).Error
+}
+
+// Thousandths returns a rate in thousandths of a message per second, which is its smallest value.
+func Thousandths(perSecond float64) int64 { return int64(math.Round(perSecond * 1000)) }
+
+// ReturnTokens returns tokens of a topic that no message needed.
+func (q *Queue) ReturnTokens(ctx context.Context, topic string, count int) error {
+	return q.session(ctx).Exec(q.sql[returnTokensSQL], count, topic).Error
+}
+
+// RecentRate returns the rate of a whole topic in messages per second, or zero if no processor has
+// taken tokens for it within the given time.
+func (s *Store) RecentRate(db *gorm.DB, topic string, within time.Duration) (float64, error) {
+	var thousandths int64
+	err := session(db).Set(onPrimary, struct{}{}).Table(s.options.Table+"_lanes").
+		Where("topic = ? AND tenant_id = '' AND rate > 0", topic).
+		Where("refilled_at > ?", s.after(-within)).Pluck("rate", &thousandths).Error
+	return float64(thousandths) / 1000, err
+}

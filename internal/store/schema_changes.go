@@ -1,0 +1,152 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gorm-outbox/outbox/internal/dbconn"
+	"gorm.io/gorm"
+)
+
+// change is something that a table lacks. Migrate runs changes, and MigrationPlan and MigrationSQL
+// print them.
+type change struct {
+	// table is the existing table that the change locks. It is empty if the table is new.
+	table string
+	// statements make the change. They are nil if Migrate leaves it to an operator.
+	statements []string
+	// online makes the same change without holding up a large, busy table. It is nil if the table
+	// is new, or if the engine has no better way.
+	online []string
+	// index is the index that the change builds or drops on an existing table, or nil.
+	index *index
+}
+
+// catalogue contains what a table has: "column id", "index outbox_due", "invalid outbox_due",
+// "guard outbox_sound" and, if somebody has set storage options, "options". The catalogue of a
+// missing table is empty.
+type catalogue map[string]bool
+
+// readCatalogue runs an engine's query for a table.
+func readCatalogue(db *gorm.DB, query string, args ...any) (catalogue, error) {
+	found := catalogue{}
+	err := collect(db, func(rows *sql.Rows) error {
+		var entry string
+		err := rows.Scan(&entry)
+		found[entry] = true
+		return err
+	}, query, args...)
+	return found, err
+}
+
+func (c catalogue) column(name string) bool { return c["column "+name] }
+
+// lacks returns the columns of t that are not in the catalogue.
+func (c catalogue) lacks(t table) (missing []column) {
+	for _, column := range t.columns {
+		if !c.column(column.name) {
+			missing = append(missing, column)
+		}
+	}
+	return missing
+}
+
+// changes compares the database with the schema of this release.
+func (s *Store) changes(db *gorm.DB) (all []change, err error) {
+	for _, t := range s.tables() {
+		has, err := s.engine.inspect(s, db, t)
+		if err != nil {
+			return nil, err
+		}
+		if len(has) == 0 {
+			all = append(all, change{statements: s.engine.create(s, t)})
+			continue
+		}
+		if err := s.checkOwner(t, has); err != nil {
+			return nil, err
+		}
+		for _, c := range s.engine.upgrade(s, t, has) {
+			c.table = t.name
+			all = append(all, c)
+		}
+	}
+	return all, nil
+}
+
+// checkOwner returns an error if an existing table lacks a column that every release has had.
+func (s *Store) checkOwner(t table, has catalogue) error {
+	for _, c := range has.lacks(t) {
+		if c.original() && !(t.hasRecords() && c.name == s.options.TenantName) {
+			return SettingError(fmt.Sprintf("the table %s exists and has no column %s, so it is "+
+				"not a table of this outbox; it was not changed; set Plugin.Table to another name",
+				t.name, c.name))
+		}
+	}
+	if t.hasRecords() && !has.column(s.options.TenantName) {
+		return SettingError(fmt.Sprintf("the table %s has no column %s; it was not changed; "+
+			"set the name of its tenant column", t.name, s.options.TenantName))
+	}
+	return nil
+}
+
+// MigrationPlan returns the changes as scripts that can run on a table of any size while it is in
+// use. Each locks one table at most, so that it cannot deadlock with a transaction that uses two.
+// New tables come first, and indexes last because they take longest.
+func (s *Store) MigrationPlan(ctx context.Context, db *gorm.DB) (steps []string, err error) {
+	changes, err := s.changes(dbconn.Session(ctx, db))
+	if err != nil {
+		return nil, err
+	}
+	var plain, indexes []string
+	for _, c := range changes {
+		switch {
+		case c.online == nil:
+			plain = append(plain, c.statements...)
+		case c.index == nil:
+			steps = append(steps, script(c.online))
+		default:
+			indexes = append(indexes, script(c.online))
+		}
+	}
+	if plain != nil {
+		steps = slices.Insert(steps, 0, script(plain))
+	}
+	return append(steps, indexes...), nil
+}
+
+// MigrationSQL returns the schema as one idempotent script.
+func (s *Store) MigrationSQL() string {
+	var statements []string
+	for _, t := range s.tables() {
+		statements = append(statements, s.engine.ensure(s, t)...)
+	}
+	return script(statements)
+}
+
+// script joins statements. Migration tools split a script at semicolons, so on PostgreSQL no
+// statement may contain one, and elsewhere no line of a statement may end with one.
+func script(statements []string) string { return strings.Join(statements, ";\n\n") + ";\n" }
+
+// takeOverReceipts returns the statements that rename what a prototype before release 0.1 stored.
+// A release may have added the new columns beside the old ones.
+func (s *Store) takeOverReceipts(t table) []string {
+	name := s.engine.quote(t.name)
+	return []string{
+		"UPDATE " + name + " SET status = 'rejected' WHERE status = 'discarded'",
+		"UPDATE " + name + " SET report_status = receipt_status, report_code = receipt_code, " +
+			"report_at = receipt_at WHERE receipt_status IS NOT NULL AND report_status IS NULL",
+		"ALTER TABLE " + name + " DROP COLUMN receipt_status",
+		"ALTER TABLE " + name + " DROP COLUMN receipt_code",
+		"ALTER TABLE " + name + " DROP COLUMN receipt_at",
+	}
+}
+
+// oldIndex returns the name of the claim index from before ordering keys existed. A migration finds
+// an index by its name, so the replacement has another one.
+func (s *Store) oldIndex() string {
+	_, base := s.split()
+	return base + "_claim"
+}

@@ -1,0 +1,97 @@
+package worker
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// executor has what the senders of all sessions share: it protects calls of the application's code,
+// turns their results into verdicts, and reports them.
+type executor struct {
+	shared   *shared
+	inFlight *flights           // separate, so that its timer does not keep the worker alive
+	streaks  map[string]*streak // by topic
+	uncoded  atomic.Bool        // the hint about errors without a code was logged
+}
+
+func newExecutor(c *shared) *executor {
+	streaks := map[string]*streak{}
+	for topic := range c.cfg.Topics {
+		streaks[topic] = &streak{}
+	}
+	return &executor{shared: c, inFlight: &flights{byID: map[int64]flight{}}, streaks: streaks}
+}
+
+// report reports an attempt to OnEvent and to the log.
+func (e *executor) report(ctx context.Context, o outcome, v Verdict, took time.Duration) {
+	if v.Unattempted {
+		return
+	}
+	c := o.claim
+	if o.attempt != nil {
+		e.shared.notify(ctx, o.event(EventAttempted))
+	}
+	if (v.Category.Account() || v.inStreak) && e.streaks[c.Topic].logged.due(outageLogEvery) {
+		text := "outbox: the provider refused the account; the topic's messages are waiting"
+		switch {
+		case v.inStreak:
+			text = "outbox: many messages rejected for the same reason; check the account and " +
+				"sender"
+		case v.Category == policy.CategoryCredentials: // nobody may have been asked
+			text = "outbox: credentials are missing or invalid; the topic's messages are waiting"
+		}
+		e.shared.cfg.Logger.ErrorContext(ctx, text,
+			"table", e.shared.cfg.Table, "topic", c.Topic, "category", string(v.Category),
+			"code", v.Code)
+	}
+	e.logAttempt(ctx, c, v, took)
+	if v.Category == policy.CategoryUnknown && v.Code == "" && e.shared.cfg.ErrorText == nil {
+		e.explainUncoded(c.Topic)
+	}
+}
+
+// explainUncoded logs once how to see the cause of errors without a code.
+func (e *executor) explainUncoded(topic string) {
+	if e.uncoded.CompareAndSwap(false, true) {
+		e.shared.cfg.Logger.Warn(
+			"outbox: the transport returned an error without a code; to see the cause, "+
+				"set ProcessorConfig.ErrorText or return a policy.Failure",
+			"table", e.shared.cfg.Table, "topic", topic)
+	}
+}
+
+// logLine returns the level and the text for an attempt that ended with the status.
+func logLine(status policy.Status) (slog.Level, string) {
+	switch status {
+	case policy.StatusSent:
+		return slog.LevelDebug, "outbox: message sent"
+	case policy.StatusPending:
+		return slog.LevelWarn, "outbox: delivery failed; will retry"
+	default:
+		return slog.LevelError, "outbox: message " + string(status)
+	}
+}
+
+// logAttempt logs the result of an attempt. It checks first whether the level is enabled, because
+// the attributes cost more than the check.
+func (e *executor) logAttempt(ctx context.Context, c *claim, v Verdict, took time.Duration) {
+	level, text := logLine(v.Status)
+	if !e.shared.cfg.Logger.Enabled(ctx, level) {
+		return
+	}
+	attrs := []any{
+		"table", e.shared.cfg.Table, "id", c.ID, "message_id", c.MessageID, "topic", c.Topic,
+		"type", c.Type, "attempt", c.Attempt, "max_attempts", c.MaxAttempts, "duration", took,
+	}
+	if v.Category != "" {
+		attrs = append(attrs, "category", string(v.Category), "code", v.Code)
+	}
+	if v.Status == policy.StatusPending {
+		attrs = append(attrs, "retry_in", v.Delay)
+	}
+	e.shared.cfg.Logger.Log(ctx, level, text, attrs...)
+}

@@ -1,0 +1,16 @@
+package worker
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// interval limits how often something is done. It is safe for concurrent use.
+type interval struct{ last atomic.Pointer[time.Time] }
+
+// due reports whether it has not returned true within d.
+func (i *interval) due(d time.Duration) bool {
+	last := i.last.Load()
+	now := time.Now()
+	return (last == nil || now.Sub(*last) >= d) && i.last.CompareAndSwap(last, &now)
+}

@@ -1,0 +1,74 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/dbconn"
+	"github.com/gorm-outbox/outbox/internal/sleep"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// The pause before Listen is called again doubles with each failure. It is short at first, because
+// a proxy or the server may close the idle connection every few seconds.
+const (
+	listenPause    = time.Second
+	maxListenPause = time.Minute
+)
+
+// listen calls Config.Listen until ctx ends, and repeats the call after a failure. It logs failures
+// at most once a minute, because an outage of the database is logged separately.
+func (w *Worker) listen(ctx context.Context) {
+	var logged time.Time
+	var failed atomic.Bool // a failure was logged, and nothing heard since
+	var worked atomic.Bool // the current call has heard something
+	heard := func() {
+		worked.Store(true)
+		if failed.CompareAndSwap(true, false) {
+			w.shared.cfg.Logger.Info("outbox: listening again", "table", w.shared.cfg.Table)
+		}
+		w.Wake()
+	}
+	first := min(listenPause, w.shared.cfg.PollInterval)
+	for wait := first; ctx.Err() == nil; wait = min(2*wait, maxListenPause) {
+		began := time.Now()
+		worked.Store(false)
+		err := w.listenOnce(ctx, heard)
+		if ctx.Err() != nil {
+			return
+		}
+		if now := time.Now(); now.Sub(logged) >= outageLogEvery {
+			logged = now
+			failed.Store(true)
+			w.shared.cfg.Logger.Warn("outbox: not listening, polling instead",
+				"table", w.shared.cfg.Table, "error", dbconn.ErrorCode(err))
+		}
+		if worked.Load() && time.Since(began) > wait {
+			wait = first
+		}
+		sleep.For(ctx, wait)
+	}
+}
+
+// errListenerEnded is the failure of a listener that has returned nil or ended its goroutine.
+var errListenerEnded = &policy.Failure{Code: "listener_ended"}
+
+// listenOnce calls Config.Listen, and returns an error however it ends.
+func (w *Worker) listenOnce(ctx context.Context, heard func()) error {
+	ended := make(chan error, 1)
+	go func() {
+		var err error = errListenerEnded
+		defer func() {
+			if v := recover(); v != nil {
+				err = fmt.Errorf("the listener panicked with a %T", v)
+			}
+			ended <- err
+		}()
+		if failed := w.shared.cfg.Listen(ctx, heard); failed != nil {
+			err = failed
+		}
+	}()
+	return <-ended
+}

@@ -1,0 +1,55 @@
+package worker
+
+import (
+	"context"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/store"
+)
+
+// claimProbes claims up to limit messages that are chosen to probe the open breakers of a topic, or
+// to follow a successful probe. If it finds none, the next ordinary claim supplies the probe.
+func (c *claimer) claimProbes(
+	ctx context.Context, topic string, limit int,
+) (found []*claim, err error) {
+	chosen, err := c.chooseProbes(ctx, topic, limit)
+	for i := 0; i < len(chosen) && len(found) < limit && err == nil; i++ {
+		var claims []*claim
+		claims, err = c.claimCandidate(ctx, topic, chosen[i])
+		found = append(found, claims...)
+	}
+	return found, err
+}
+
+func (c *claimer) chooseProbes(
+	ctx context.Context, topic string, limit int,
+) ([]store.Candidate, error) {
+	lanes := c.shared.lanes.NeedProbes(topic)
+	if len(lanes) == 0 {
+		return c.shared.lanes.Followers(topic, limit), nil
+	}
+	ctx, cancel := c.shared.statementContext(ctx)
+	defer cancel()
+	candidates, err := c.shared.store.Candidates(ctx, topic)
+	if c.note(topic, err) != nil {
+		return nil, err
+	}
+	return c.shared.lanes.ChooseProbes(lanes, candidates), nil
+}
+
+func (c *claimer) claimCandidate(
+	ctx context.Context, topic string, probe store.Candidate,
+) (found []*claim, err error) {
+	r := store.ClaimRequest{Topic: topic, Limit: 1}
+	if probe.OrderingKey != "" {
+		r.Keys = []string{probe.OrderingKey}
+		r.Run = 1
+		r.Blocks = c.shared.cfg.Topics[topic].Blocks
+		found, _, _, err = c.step(ctx, source{topic: topic, ordered: true}, r)
+		return found, err
+	}
+	r.ID = probe.ID
+	r.Until = probe.DueAt.Add(time.Millisecond) // a retry or a pause may have postponed it since
+	found, _, err = c.lease(ctx, r, false, c.unordered)
+	return found, err
+}

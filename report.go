@@ -1,0 +1,184 @@
+package outbox
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/check"
+	"github.com/gorm-outbox/outbox/internal/dbconn"
+	"github.com/gorm-outbox/outbox/internal/reports"
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/internal/worker"
+	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
+)
+
+// ReportStatus is the delivery status that a provider reports after accepting a message.
+type ReportStatus string
+
+// The delivery statuses. [StatusSent] means only that the provider accepted the message; a report
+// says what happened next.
+const (
+	ReportDelivered  ReportStatus = "delivered"  // the message reached the recipient
+	ReportFailed     ReportStatus = "failed"     // the provider gave up
+	ReportBounced    ReportStatus = "bounced"    // the recipient's server rejected it
+	ReportComplained ReportStatus = "complained" // the recipient reported it as spam
+)
+
+// Permanent reports whether a report with this status and code means that nothing more should be
+// sent to the recipient: it is a hard bounce or a spam complaint. It is false for all other
+// statuses, and for the codes with which the supported providers report a soft bounce, an automatic
+// reply or "not spam". A bounce with any other code, or none, is permanent.
+func (s ReportStatus) Permanent(code string) bool {
+	return reports.Interpret(string(s), code).Permanent
+}
+
+// DeliveryReport is one report from a provider's status webhook.
+type DeliveryReport struct {
+	Reference  string       // Delivery.Reference, if the provider returns it
+	ExternalID string       // the provider's message ID; required if Reference is empty
+	Status     ReportStatus // required
+	Code       string       // the provider's reason, truncated to 64 characters; optional
+	At         time.Time    // when it happened, by the provider's clock; required
+
+	// TenantID is the message's tenant, if known. Only a sharded database uses it, to locate the
+	// message.
+	TenantID string
+}
+
+// RecordReport stores a provider's delivery report in the report_status, report_code and report_at
+// columns of the message's record. found reports whether the record exists. It may not, for example
+// if other applications share the provider account. With [Plugin].DeleteSent, a sent message has no
+// record, and the first report logs a warning to slog.Default().
+//
+// Reports can arrive late, twice or out of order. A report older than the stored one is ignored, as
+// is a "delivered" report with the same timestamp. The record's status does not change, and a
+// message that the provider accepted is never resent automatically.
+//
+// If the report says that the message did not arrive, RecordReport calls the topic's
+// [Plugin].Undelivered function. If that fails, roll back tx and have the provider repeat the
+// report. The error wraps the function's, except that it never matches [ErrInvalid], which is for
+// reports that are not worth repeating.
+//
+// Use Reference if the provider supports it: a report can arrive before the worker has stored the
+// provider's ID, in which case ExternalID matches no record. RecordReport returns
+// [ErrNoTransaction] unless tx is a transaction, which it can share with [ConsumeOnce].
+func RecordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
+	return Plugin{}.RecordReport(tx, r)
+}
+
+// RecordReport is like the package-level [RecordReport] but uses the plugin's table.
+func (p Plugin) RecordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
+	in, err := p.findInTransaction(tx)
+	if err != nil {
+		return false, err
+	}
+	return in.recordReport(tx, r)
+}
+
+func (in *installation) recordReport(tx *gorm.DB, r DeliveryReport) (found bool, err error) {
+	id, messageID, err := r.check()
+	if err != nil {
+		return false, err
+	}
+	if in.plugin.DeleteSent {
+		in.warnOfDeleteSent.Do(func() {
+			slog.Warn("outbox: delivery reports are discarded, because DeleteSent deletes their "+
+				"records; use a Retention instead", "table", in.plugin.Table)
+		})
+	}
+	at, err := in.instant("At", r.At)
+	if err != nil {
+		return false, err
+	}
+	report := store.Report{
+		Status: string(r.Status), Code: policy.Clean(r.Code, maxReportCode), At: at,
+		Replaces: at, Tenant: r.TenantID,
+	}
+	if r.Status == ReportDelivered {
+		// Some providers count whole seconds, and a repeated "delivered" must not hide a bounce.
+		report.Replaces = in.store.Time(r.At.Add(-time.Millisecond))
+	}
+	if r.Reference != "" {
+		report.ID = id
+		report.MessageID = messageID
+	} else {
+		report.ExternalID = policy.Clean(r.ExternalID, maxExternalID)
+	}
+	ids, err := in.store.RecordReport(tx, report)
+	if err == nil && reports.Interpret(report.Status, report.Code).Lost {
+		err = in.handleUndelivered(tx, report, ids)
+	}
+	return len(ids) > 0, wrap("record a report", err)
+}
+
+// handleUndelivered calls the Undelivered functions for the records of a report that have not been
+// handled yet.
+func (in *installation) handleUndelivered(tx *gorm.DB, report store.Report, ids []int64) error {
+	if len(in.plugin.Undelivered) == 0 {
+		return nil
+	}
+	topics := slices.Sorted(maps.Keys(in.plugin.Undelivered))
+	for _, id := range ids {
+		var r Record
+		marked, err := in.store.MarkUndelivered(tx, report, id, topics, &r)
+		if err != nil {
+			return err
+		}
+		if !marked {
+			continue
+		}
+		err = in.passUndelivered(dbconn.Fresh(tx), r, in.plugin.Undelivered[r.Topic])
+		if err != nil {
+			return reports.FunctionError{Err: err}
+		}
+	}
+	return nil
+}
+
+func (p Plugin) checkUndelivered(found *check.Problems) {
+	found.Unless(len(p.Undelivered) == 0 || !p.DeleteSent,
+		"Undelivered needs the records of sent messages, which DeleteSent deletes; use a Retention")
+	for _, topic := range slices.Sorted(maps.Keys(p.Undelivered)) {
+		if err := checkTopicName(topic); err != nil {
+			found.Addf("Undelivered: %w", check.Reason(err))
+			continue
+		}
+		found.Unless(p.Undelivered[topic] != nil, "Undelivered[%q] is nil", topic)
+		found.Unless(len(p.Topics) == 0 || slices.Contains(p.Topics, topic),
+			"Undelivered has the topic %q, which is not in Topics", topic)
+	}
+}
+
+// maxExternalID is the maximum length of a provider's id, in characters. Longer ids are cut.
+const maxExternalID = worker.MaxExternalID
+
+// maxReportCode is the maximum length of a provider's reason, in characters, as for other codes.
+const maxReportCode = 64
+
+// check validates a report and parses its reference. A malformed reference is not an error, because
+// it comes from outside. It matches no record.
+func (r DeliveryReport) check() (id int64, messageID string, err error) {
+	var found check.Problems
+	switch r.Status {
+	case ReportDelivered, ReportFailed, ReportBounced, ReportComplained:
+	default:
+		found.Addf("Status is %q, must be delivered, failed, bounced or complained", r.Status)
+	}
+	if r.Reference == "" && r.ExternalID == "" {
+		found.Addf("Reference and ExternalID are both empty")
+	}
+	if r.At.IsZero() {
+		found.Addf("At is zero; set it to the provider's timestamp for the event")
+	}
+	number, messageID, _ := strings.Cut(r.Reference, "-")
+	if id, err = strconv.ParseInt(number, 10, 64); err != nil {
+		id = 0
+		messageID = ""
+	}
+	return id, policy.Clean(messageID, maxName), found.Err("report")
+}

@@ -1,0 +1,154 @@
+package outbox
+
+import (
+	"log/slog"
+	"strings"
+
+	"github.com/gorm-outbox/outbox/internal/worker"
+)
+
+// Summary counts the outcomes of a processing run. Claimed is the sum of Sent, Retried, Failed,
+// Rejected, Suppressed, Expired, Lost, Released and Held, plus any records whose outcome could not
+// be written to the database. JSON field names match the log keys, such as "claimed" and
+// "last_error".
+type Summary struct {
+	// Claimed counts claimed records, including those finalized without an attempt.
+	Claimed int `json:"claimed"`
+	// Sent counts messages that their transport accepted.
+	Sent int `json:"sent"`
+	// Retried counts messages that failed and will be retried.
+	Retried int `json:"retried"`
+	// Failed counts messages that ran out of attempts.
+	Failed int `json:"failed"`
+	// Rejected counts messages that failed permanently.
+	Rejected int `json:"rejected"`
+	// Suppressed counts messages that [TopicConfig].Before dropped. Their status is rejected, but
+	// they are not included in Rejected.
+	Suppressed int `json:"suppressed"`
+	// Expired counts messages that reached their ExpiresAt before they were sent.
+	Expired int `json:"expired"`
+	// Lost counts outcomes that were discarded because another claim had taken the record.
+	Lost int `json:"lost"`
+	// Released counts records released without an attempt because their lease was about to expire,
+	// a [Limit] throttled them, or the context was done.
+	Released int `json:"released"`
+	// Held counts records released without an attempt because their topic or tenant was held after
+	// the claim or had reached its rate limit or [TopicConfig].PerTenant, or because
+	// [TopicConfig].Before deferred them.
+	Held int `json:"held"`
+	// Errors counts failed claims, outcomes that could not be written in time, and database errors
+	// while looking for dead letters.
+	Errors int `json:"errors"`
+	// DeadLetterErrors counts calls of [TopicConfig].DeadLetter functions that returned an error,
+	// panicked or timed out. Those calls are retried, so alert if it keeps growing.
+	DeadLetterErrors int `json:"dead_letter_errors,omitempty"`
+
+	// Stopped says why [Processor.ProcessAll] returned while messages may still be due. It is empty
+	// if none are, and in the summaries of other calls.
+	Stopped StopReason `json:"stopped,omitempty"`
+	// Warnings lists configuration problems, such as a lease that is too short for the batch.
+	Warnings []string `json:"warnings,omitempty"`
+	// LastError is the SQLSTATE or driver code of the last database error, even if a retry
+	// succeeded. It never contains the error message.
+	LastError string `json:"last_error,omitempty"`
+}
+
+// StopReason says why [Processor.ProcessAll] returned while messages may still be due. The next
+// call continues with them.
+type StopReason string
+
+// The reasons for which [Processor.ProcessAll] stops early.
+const (
+	// StoppedByHold means that a topic, tenant or message type is paused, that a Breaker is open,
+	// or that a provider has requested a long delay. [Lanes] says which.
+	StoppedByHold StopReason = "hold"
+	// StoppedByRate means that a Rate allows no message for a long time.
+	StoppedByRate StopReason = "rate"
+	// StoppedWithoutProgress means that messages kept coming back without finishing, because they
+	// failed until their first retries were due or because a [Limit] throttled them.
+	StoppedWithoutProgress StopReason = "no_progress"
+	// StoppedByDatabase means that a statement failed; see [Summary].LastError.
+	StoppedByDatabase StopReason = "database"
+	// StoppedByContext means that the context was done.
+	StoppedByContext StopReason = "context"
+)
+
+// add adds the counts of another round.
+func (s *Summary) add(o Summary) {
+	s.Claimed += o.Claimed
+	s.Sent += o.Sent
+	s.Retried += o.Retried
+	s.Failed += o.Failed
+	s.Rejected += o.Rejected
+	s.Suppressed += o.Suppressed
+	s.Expired += o.Expired
+	s.Lost += o.Lost
+	s.Released += o.Released
+	s.Held += o.Held
+	s.Errors += o.Errors
+	s.DeadLetterErrors += o.DeadLetterErrors
+	if o.LastError != "" {
+		s.LastError = o.LastError
+	}
+}
+
+// String lists the nonzero fields: "claimed 3, sent 2, retried 1".
+func (s Summary) String() string {
+	var parts []string
+	for _, a := range s.attrs() {
+		parts = append(parts, strings.ReplaceAll(a.Key, "_", " ")+" "+a.Value.String())
+	}
+	if len(parts) == 0 {
+		return "nothing due"
+	}
+	return strings.Join(parts, ", ")
+}
+
+// LogValue returns the nonzero fields as a slog group.
+func (s Summary) LogValue() slog.Value { return slog.GroupValue(s.attrs()...) }
+
+func (s Summary) attrs() (attrs []slog.Attr) {
+	for _, count := range []struct {
+		name string
+		n    int
+	}{
+		{"claimed", s.Claimed}, {"sent", s.Sent}, {"retried", s.Retried}, {"failed", s.Failed},
+		{"rejected", s.Rejected}, {"suppressed", s.Suppressed},
+		{"expired", s.Expired}, {"lost", s.Lost}, {"released", s.Released}, {"held", s.Held},
+		{"errors", s.Errors}, {"dead_letter_errors", s.DeadLetterErrors},
+	} {
+		if count.n != 0 {
+			attrs = append(attrs, slog.Int(count.name, count.n))
+		}
+	}
+	if s.Stopped != "" {
+		attrs = append(attrs, slog.String("stopped", string(s.Stopped)))
+	}
+	if s.LastError != "" {
+		attrs = append(attrs, slog.String("last_error", s.LastError))
+	}
+	return attrs
+}
+
+// Totals returns cumulative counts since the Processor was created, for polled metrics. It is safe
+// to call at any time. The result's Warnings field is empty.
+func (p *Processor) Totals() Summary { return p.totals()() }
+
+// totals returns a function for Totals that does not refer to the Processor.
+func (p *Processor) totals() func() Summary {
+	counts, failed := p.worker.Counts(), p.dead.Failed()
+	return func() Summary {
+		s := summaryOf(counts())
+		s.DeadLetterErrors = failed()
+		return s
+	}
+}
+
+func summaryOf(s worker.Summary) Summary {
+	return Summary{
+		Claimed: s.Claimed, Sent: s.Sent, Retried: s.Retried, Failed: s.Failed,
+		Rejected: s.Rejected, Suppressed: s.Suppressed,
+		Expired: s.Expired, Lost: s.Lost, Released: s.Released, Held: s.Held,
+		Errors: s.Errors, LastError: s.LastError,
+	}
+}
