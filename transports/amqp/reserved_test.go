@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestC110_ReservedQueues(t *testing.T) {
+func TestReservedQueues(t *testing.T) {
 	b := theBroker(t)
 	ch := b.exchange(t, "reserved")
 	private, err := ch.QueueDeclare("", false, true, true, false, nil)
@@ -38,9 +38,9 @@ func TestC110_ReservedQueues(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestC110_RoutingHeaders sends the headers that name further queues for a copy of the message. RabbitMQ
+// TestRoutingHeaders sends the headers that name further queues for a copy of the message. RabbitMQ
 // wants lists in them and refuses the texts that a message can hold.
-func TestC110_RoutingHeaders(t *testing.T) {
+func TestRoutingHeaders(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "copies")
 	transport := newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "copies"})
@@ -61,7 +61,7 @@ func fullQueue(t *testing.T, ch *client.Channel, name string) {
 	t.Cleanup(func() { _, _ = ch.QueueDelete(name, false, false, false) })
 }
 
-func TestC111_AFullQueueIsAKnownRefusal(t *testing.T) {
+func TestAFullQueueIsAKnownRefusal(t *testing.T) {
 	b := theBroker(t)
 	ch := b.exchange(t, "nack")
 	fullQueue(t, ch, "full-alone")

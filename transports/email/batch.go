@@ -6,6 +6,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/keyed"
 )
 
 // maxBatch is the maximum number of e-mails in one call of a BatchSender.
@@ -36,6 +37,8 @@ func (t *transport) sendBatch(
 	for i, d := range ds {
 		e, m, err := t.prepare(ctx, d)
 		switch {
+		case keyed.MustWait(d, err):
+			return nil, err
 		case err != nil:
 			results[i].Err = err
 		case len(m.Attachments) > 0:
@@ -50,7 +53,7 @@ func (t *transport) sendBatch(
 	} else if len(together) > 1 {
 		sent, err := t.sender.(BatchSender).SendBatch(ctx, together)
 		if err != nil {
-			return nil, err
+			return keyed.Failed(results, err)
 		}
 		for n, i := range of {
 			results[i] = sent[n]

@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/gorm-outbox/outbox/internal/address"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -33,8 +34,8 @@ func parseAddress(text string) (mail.Address, error) {
 	if hasControl(text) || !utf8.ValidString(text) {
 		return mail.Address{}, errControl
 	}
-	parsed, err := mail.ParseAddress(text)
-	if err != nil {
+	parsed, ok := address.Mailbox(text)
+	if !ok {
 		return mail.Address{}, errAddress
 	}
 	// an encoded word can contain control characters
@@ -48,16 +49,16 @@ func parseAddress(text string) (mail.Address, error) {
 	if len(parsed.Address) > maxAddress {
 		return mail.Address{}, errLong
 	}
-	return *parsed, nil
+	return parsed, nil
 }
 
 func parseAddresses(texts []string) (parsed []mail.Address, err error) {
 	for _, text := range texts {
-		address, err := parseAddress(text)
+		mailbox, err := parseAddress(text)
 		if err != nil {
 			return nil, err
 		}
-		parsed = append(parsed, address)
+		parsed = append(parsed, mailbox)
 	}
 	return parsed, nil
 }

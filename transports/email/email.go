@@ -35,13 +35,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/mail"
 	"reflect"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/provider"
 )
 
 // Config configures the transport. From, Render and Sender are required.
@@ -69,7 +72,8 @@ const operatorWait = time.Minute
 // Render renders the email for a delivery. It is called for every attempt and should return the
 // same email each time, because providers reject different content under the same idempotency key.
 // An error that contains a [policy.Failure] is returned unchanged. An error after ctx is done is a
-// transient timeout. Any other error or a panic is the permanent failure template/render.
+// transient timeout. A network error, a context error or a database outage is the transient failure
+// template/unavailable. Any other error or a panic is the permanent failure template/render.
 type Render func(ctx context.Context, d outbox.Delivery) (Message, error)
 
 // New returns a transport. If cfg is invalid, it returns an [outbox.ErrInvalid] that lists every
@@ -142,6 +146,8 @@ type transport struct {
 
 	open           Open
 	maxAttachments int64
+
+	warnOfCopies sync.Once
 }
 
 // Send renders, validates and sends a message.
@@ -190,7 +196,7 @@ func ended(ctx context.Context) error {
 func (t *transport) rendered(ctx context.Context, d outbox.Delivery) (m Message, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = unrendered(fmt.Errorf("email: Render panicked: %v\n%s", v, debug.Stack()))
+			err = unfit("render", fmt.Errorf("email: Render panicked: %v\n%s", v, debug.Stack()))
 		}
 	}()
 	m, err = t.render(ctx, d)
@@ -203,11 +209,8 @@ func (t *transport) rendered(ctx context.Context, d outbox.Delivery) (m Message,
 	if ctx.Err() != nil { // interrupted: another attempt may succeed
 		return m, ended(ctx)
 	}
-	return m, unrendered(err)
-}
-
-func unrendered(cause error) error {
-	return &policy.Failure{Category: policy.CategoryTemplate, Code: "render", Err: cause}
+	f := provider.RenderFailure(err)
+	return m, &f
 }
 
 // compose builds the e-mail of a rendered message. It returns an error if the message is invalid.
@@ -237,6 +240,13 @@ func (t *transport) compose(d outbox.Delivery, to mail.Address, m Message) (Emai
 	}
 	if e.Bcc, err = parseAddresses(m.Bcc); err != nil {
 		return Email{}, unfit("bcc", err)
+	}
+	if len(e.Cc)+len(e.Bcc) > 0 {
+		t.warnOfCopies.Do(func() {
+			slog.Warn("outbox: an email has Cc or Bcc, so a delivery report about a copy would "+
+				"count as one about its recipient; if you receive reports, enqueue one message "+
+				"per address", "topic", d.Topic, "type", d.Type)
+		})
 	}
 	if len(m.Headers) > 0 {
 		// copied, because Render may share its map between messages

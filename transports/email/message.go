@@ -21,9 +21,10 @@ type Message struct {
 	// ReplyTo is the mailbox for replies. Empty means the sender's.
 	ReplyTo string
 	// Cc and Bcc are mailboxes that receive a copy. Providers reject more than about 50. Package
-	// email/smtp skips a copy if the server rejects its address, and a delivery report for a copy
-	// is indistinguishable from one for the main recipient. If either matters, enqueue one message
-	// per recipient.
+	// email/smtp skips a copy if the server rejects its address or its mailbox is full; any other
+	// temporary refusal delays the whole email. A delivery report for a copy is indistinguishable
+	// from one for the main recipient. If any of this matters, enqueue one message per recipient.
+	// The first email with a copy logs a warning to [log/slog.Default].
 	Cc, Bcc []string
 	// Headers are additional headers, such as List-Unsubscribe. Headers that the sender sets itself
 	// are rejected.

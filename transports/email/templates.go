@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	htmltemplate "html/template"
-	"io"
 	"io/fs"
 	"path"
 	"slices"
@@ -49,17 +48,30 @@ const (
 // A file in a subdirectory has the type subdirectory/name. Files whose name begins with a dot are
 // skipped. For an embed.FS, pass the directory itself with fs.Sub.
 //
-// In a template, dot is the payload. Fields have their JSON names, as in {{.name}}. Numbers are
-// printed in plain decimal digits, without an exponent. A field that is missing in the payload is
-// an error, even inside an if. For an optional field, write
+// In a template, dot is the payload. Fields have their JSON names, as in {{.name}}. A field that is
+// missing in the payload is an error, even inside an if. So is printing a null, except that HTML
+// shows nothing for it. For an optional field, write
 //
 //	{{with index . "name"}}
 //
+// Numbers are printed in plain decimal digits, without an exponent. Integers and floats can be
+// compared with each other, and a whole number suits both %d and %.2f.
+//
+// HTML keeps conditional comments, such as <!--[if mso]>, and their values are escaped too. Other
+// comments are removed. If the HTML inside conditional comments is malformed, Templates removes
+// them from that file and logs a warning to [log/slog.Default].
+//
 // Templates reads, parses and checks all files once. If files are invalid, it returns an
-// [outbox.ErrInvalid] that lists them. These failures are permanent: template/render for a template
-// that fails, and payload/decode for a payload that is not JSON. A type without templates fails
-// with template/unknown_template and is retried, because during a deployment a newer process may
-// have them.
+// [outbox.ErrInvalid] that lists them. These failures are permanent:
+//
+//   - template/bad_format: the format of a printf does not fit its arguments, as with %d for 1.5.
+//   - template/unsafe_value: html/template refuses a value, such as a link whose scheme is not
+//     http, https or mailto. Write other schemes in the template: href="myapp://reset?t={{.t}}".
+//   - template/render: a template fails for another reason.
+//   - payload/decode: the payload is not JSON.
+//
+// A type without templates fails with template/unknown_template and is retried, because during a
+// deployment a newer process may have them.
 func Templates(files fs.FS) (Render, error) {
 	if files == nil {
 		return nil, fmt.Errorf("%w: email: the templates' file system is nil", outbox.ErrInvalid)
@@ -84,7 +96,7 @@ func Templates(files fs.FS) (Render, error) {
 				Class: policy.Transient,
 			}
 		}
-		data, err := templateData(d.Payload)
+		data, err := newTemplateData(d.Payload)
 		if err != nil {
 			return Message{}, &policy.Failure{
 				Category: policy.CategoryPayload, Code: "decode", Err: err,
@@ -177,7 +189,7 @@ func add(sets map[string]*templateSet, name, source string) error {
 }
 
 func parseText(name, source string) (*texttemplate.Template, error) {
-	t, err := texttemplate.New(name).Option("missingkey=error").Parse(source)
+	t, err := texttemplate.New(name).Option("missingkey=error").Funcs(funcs).Parse(source)
 	if err != nil {
 		return nil, err
 	}
@@ -187,20 +199,6 @@ func parseText(name, source string) (*texttemplate.Template, error) {
 		); err != nil {
 			return nil, err
 		}
-	}
-	return t, nil
-}
-
-// parseHTML also executes the template once. html/template determines how to escape the values at
-// the first execution, which can fail.
-func parseHTML(name, source string) (*htmltemplate.Template, error) {
-	t, err := htmltemplate.New(name).Option("missingkey=error").Parse(source)
-	if err != nil {
-		return nil, err
-	}
-	var unescapable *htmltemplate.Error
-	if err := t.Execute(io.Discard, nil); errors.As(err, &unescapable) {
-		return nil, err
 	}
 	return t, nil
 }

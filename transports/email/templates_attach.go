@@ -56,7 +56,7 @@ func cutWord(line, word string) (rest string, found bool) {
 }
 
 // renderAttachments renders the list. It skips lines whose content is empty.
-func (s *templateSet) renderAttachments(data any) ([]Attachment, error) {
+func (s *templateSet) renderAttachments(data templateData) ([]Attachment, error) {
 	var list []Attachment
 	for _, line := range s.attachments {
 		a, err := line.render(data)
@@ -70,18 +70,15 @@ func (s *templateSet) renderAttachments(data any) ([]Attachment, error) {
 	return list, nil
 }
 
-func (t attachmentTemplate) render(data any) (a Attachment, err error) {
-	content, err := execute(t.content, data)
+func (t attachmentTemplate) render(data templateData) (a Attachment, err error) {
+	content, err := data.text(t.content)
 	if err != nil || content == "" {
 		return a, err
 	}
 	if t.name != nil {
-		if a.Name, err = execute(t.name, data); err != nil {
+		if a.Name, err = data.text(t.name); err != nil {
 			return a, err
 		}
-	}
-	if strings.Contains(content+a.Name, noValue) {
-		return a, errNoValue
 	}
 	if a.Ref = content; t.base64 {
 		a.Ref = ""

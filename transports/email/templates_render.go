@@ -4,37 +4,41 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
+	htmltemplate "html/template"
 	"io"
-	"strconv"
 	"strings"
+	texttemplate "text/template"
 )
 
-// noValue is what text/template prints for a null.
-const noValue = "<no value>"
+// What the template packages print in place of a value.
+const (
+	nullMarker   = "<no value>" // text/template, for a null; html/template prints nothing
+	unsafeMarker = "ZgotmplZ"   // html/template, for a value that is unsafe in its context
+)
 
-var errNoValue = errors.New("the template prints a null")
+var (
+	errNull   = errors.New("the template prints a null")
+	errFormat = errors.New("the format of a printf does not fit its arguments")
+	errUnsafe = errors.New("a value is not safe in its place, " +
+		"such as a link whose scheme is not http, https or mailto")
 
-type executor interface {
-	Execute(w io.Writer, data any) error
-}
+	// maskMarkers changes the markers in JSON, where angle brackets may be escaped.
+	maskMarkers = strings.NewReplacer("no value", "no-value", unsafeMarker, "ZgotmplY")
+)
 
 // render executes the templates of the set.
-func (s *templateSet) render(data any) (m Message, err error) {
-	if m.Subject, err = execute(s.subject, data); err != nil {
+func (s *templateSet) render(data templateData) (m Message, err error) {
+	if m.Subject, err = data.text(s.subject); err != nil {
 		return Message{}, err
 	}
 	if s.text != nil {
-		if m.Text, err = execute(s.text, data); err != nil {
+		if m.Text, err = data.text(s.text); err != nil {
 			return Message{}, err
 		}
 	}
-	// The HTML is not checked: html/template prints nothing for a null, and the page itself may
-	// contain this text.
-	if strings.Contains(m.Subject, noValue) || strings.Contains(m.Text, noValue) {
-		return Message{}, errNoValue
-	}
 	if s.html != nil {
-		if m.HTML, err = execute(s.html, data); err != nil {
+		if m.HTML, err = data.html(s.html); err != nil {
 			return Message{}, err
 		}
 	}
@@ -44,50 +48,73 @@ func (s *templateSet) render(data any) (m Message, err error) {
 	return m, nil
 }
 
-func execute(t executor, data any) (string, error) {
-	var text bytes.Buffer
-	err := t.Execute(&text, data)
-	return text.String(), err
+// templateData is a payload and its decoded value.
+type templateData struct {
+	payload []byte
+	value   any
 }
 
-// templateData decodes a payload for templates.
-func templateData(payload []byte) (any, error) {
+func newTemplateData(payload []byte) (templateData, error) {
 	if !json.Valid(payload) { // Decode ignores what follows the first value
-		return nil, errors.New("the payload is not JSON")
+		return templateData{}, errors.New("the payload is not JSON")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(payload))
 	decoder.UseNumber()
-	var data any
-	if err := decoder.Decode(&data); err != nil {
-		return nil, err
-	}
-	return withNumbers(data), nil
+	var value any
+	err := decoder.Decode(&value)
+	return templateData{payload, withNumbers(value)}, err
 }
 
-// number is a JSON number for templates. It compares and formats as a float, but prints in plain
-// digits. A float64 of one million would print as 1e+06, for example in an invoice.
-type number float64
-
-func (n number) String() string { return strconv.FormatFloat(float64(n), 'f', -1, 64) }
-
-// withNumbers replaces the numbers in decoded JSON. An integer that a float64 cannot represent
-// keeps its digits as text.
-func withNumbers(value any) any {
-	switch v := value.(type) {
-	case json.Number:
-		f, err := v.Float64()
-		if n := number(f); err == nil && (strings.ContainsAny(v.String(), ".eE") ||
-			n.String() == v.String()) {
-			return n
-		}
-	case []any:
-		for i := range v {
-			v[i] = withNumbers(v[i])
-		}
-	case map[string]any:
-		for name := range v {
-			v[name] = withNumbers(v[name])
-		}
+func (d templateData) text(t *texttemplate.Template) (string, error) {
+	text, err := d.execute(t)
+	if err == nil && d.marked(t, text, nullMarker) {
+		err = fmt.Errorf("%s: %w", t.Name(), errNull)
 	}
-	return value
+	return text, err
+}
+
+func (d templateData) html(t *htmltemplate.Template) (string, error) {
+	html, err := d.execute(t)
+	if err == nil && d.marked(t, html, unsafeMarker) {
+		err = unfit("unsafe_value", fmt.Errorf("%s: %w", t.Name(), errUnsafe))
+	}
+	return restoreMarkup(html), err
+}
+
+type executor interface {
+	Name() string
+	Execute(w io.Writer, data any) error
+}
+
+func (d templateData) execute(t executor) (string, error) {
+	var text strings.Builder
+	err := t.Execute(&text, d.value)
+	if err != nil && d.value == nil {
+		// A message without a payload lacks every field, but index refuses nil. Starting with an
+		// empty object would make {{.}} print "map[]".
+		text.Reset()
+		err = t.Execute(&text, map[string]any{})
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case strings.Contains(text.String(), nullTag):
+		return "", fmt.Errorf("%s: %w", t.Name(), errNull)
+	case strings.Contains(text.String(), formatTag):
+		return "", unfit("bad_format", fmt.Errorf("%s: %w", t.Name(), errFormat))
+	}
+	return text.String(), nil
+}
+
+// marked reports whether t wrote a marker into its output. A user's text may contain the marker
+// too, so it confirms a match with a payload that does not.
+func (d templateData) marked(t executor, output, marker string) bool {
+	if !strings.Contains(output, marker) {
+		return false
+	}
+	masked, err := newTemplateData([]byte(maskMarkers.Replace(string(d.payload))))
+	if err == nil {
+		output, err = masked.execute(t)
+	}
+	return err != nil || strings.Contains(output, marker)
 }

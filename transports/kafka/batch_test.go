@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestC111_ARefusedBatchSparesItsOtherMessages holds the first request back, so that the client puts
+// TestARefusedBatchSparesItsOtherMessages holds the first request back, so that the client puts
 // the messages that come meanwhile into one batch. The broker refuses that batch as a whole.
-func TestC111_ARefusedBatchSparesItsOtherMessages(t *testing.T) {
+func TestARefusedBatchSparesItsOtherMessages(t *testing.T) {
 	const senders = 20
 	cluster := startCluster(t, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "1500"}))
 	client := connect(t, cluster.ListenAddrs()[0], kgo.MaxProduceRequestsInflightPerBroker(1))

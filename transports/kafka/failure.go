@@ -81,9 +81,13 @@ func brokerFailure(err *kerr.Error) *policy.Failure {
 		}
 	// A compacted topic says InvalidRecord to every record without a key.
 	case kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.UnknownTopicOrPartition,
-		kerr.UnknownTopicID, kerr.InvalidTopicException, kerr.InvalidRequiredAcks,
+		kerr.InvalidTopicException, kerr.InvalidRequiredAcks,
 		kerr.UnsupportedForMessageFormat, kerr.UnsupportedCompressionType:
 		return operators(err.Message)
+	case kerr.UnknownTopicID: // the client also fails records in flight with it
+		f := operators(err.Message)
+		f.OutcomeUnknown = true
+		return f
 	case kerr.ThrottlingQuotaExceeded:
 		return &policy.Failure{
 			Category: policy.CategoryRateLimited, Code: err.Message, RetryAfter: operatorDelay,

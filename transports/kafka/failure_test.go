@@ -27,7 +27,7 @@ func failed(ctx context.Context, t *testing.T, transport *kafka.Transport, d out
 	return f
 }
 
-func TestC111_KnownRefusals(t *testing.T) {
+func TestKnownRefusals(t *testing.T) {
 	for _, c := range []struct {
 		answer *kerr.Error
 		want   policy.Failure
@@ -86,7 +86,7 @@ func TestUnknownTopic(t *testing.T) {
 	}
 }
 
-func TestC110_InternalTopics(t *testing.T) {
+func TestInternalTopics(t *testing.T) {
 	cluster := startCluster(t, kfake.SeedTopics(1, "__consumer_offsets", "__transaction_state", "__any"))
 	var produced seen
 	produced.watch(cluster)

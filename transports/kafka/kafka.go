@@ -44,6 +44,10 @@ type Config struct {
 	//
 	// Send does not wait for the client's kgo.ProducerLinger, except for the first record to a
 	// topic that the client does not know yet.
+	//
+	// If a topic is deleted and created again, attempts fail with the code UNKNOWN_TOPIC_ID until
+	// you replace the client. Do not purge the topic from it instead: a broker may then acknowledge
+	// records without storing them.
 	Client *kgo.Client
 	// Topic returns the Kafka topic for a message. Defaults to the message's topic.
 	//

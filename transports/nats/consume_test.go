@@ -93,6 +93,73 @@ func TestConsumeKeepsTheTopicAndTheOrder(t *testing.T) {
 	require.Equal(t, []string{"first", "first", "second"}, seen)
 }
 
+// unknownThenKnown publishes a message of a new type and then one of order's type. It returns a
+// function that makes the handler of a type, and the IDs that these handlers have seen.
+func unknownThenKnown(t *testing.T, js jetstream.JetStream) (handle func(string) outbox.Handler, seen *[]string) {
+	stream(t, js)
+	for _, m := range [][2]string{{"first", "new"}, {"second", order.Type}} {
+		d := order
+		d.MessageID, d.ProviderKey, d.Type = m[0], m[0], m[1]
+		_, err := newTransport(t, nats.Config{JetStream: js}).Send(t.Context(), d)
+		require.NoError(t, err)
+	}
+	seen = new([]string)
+	return func(messageType string) outbox.Handler {
+		return outbox.Define[any](order.Topic, messageType).Handle(
+			func(_ context.Context, _ any, d outbox.Delivery) error {
+				*seen = append(*seen, d.MessageID)
+				return nil
+			})
+	}, seen
+}
+
+// consumeNext passes the consumer's next message to a Mux.
+func consumeNext(t *testing.T, consumer jetstream.Consumer, handlers ...outbox.Handler) error {
+	mux, err := outbox.Mux(handlers...)
+	require.NoError(t, err)
+	msg, err := consumer.Next(jetstream.FetchMaxWait(20 * time.Second))
+	require.NoError(t, err)
+	return nats.Consume(t.Context(), msg, mux, policy.Backoff{Base: time.Millisecond, Max: time.Millisecond})
+}
+
+// With the Fallback of the guide, an old replica leaves a new type to the next one.
+func TestARollingDeploy(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	handle, seen := unknownThenKnown(t, js)
+	consumer, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{MaxAckPending: 1})
+	require.NoError(t, err)
+	retry := outbox.Fallback(outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+		return "", &policy.Failure{Code: "no_handler"}
+	}))
+	for range 3 {
+		require.Error(t, consumeNext(t, consumer, handle(order.Type), retry))
+	}
+	for range 2 {
+		require.NoError(t, consumeNext(t, consumer, handle(order.Type), handle("new"), retry))
+	}
+	require.Equal(t, []string{"first", "second"}, *seen)
+}
+
+// A consumer that handles only some types of a stream must get past the others. If it turns out to
+// need one, a replay brings it back.
+func TestAnUnknownTypeIsSkippedUntilAReplay(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	start := time.Now()
+	handle, seen := unknownThenKnown(t, js)
+	cfg := jetstream.ConsumerConfig{Durable: "warehouse", MaxAckPending: 1}
+	consumer, err := js.CreateConsumer(t.Context(), "ORDERS", cfg)
+	require.NoError(t, err)
+	require.ErrorContains(t, consumeNext(t, consumer, handle(order.Type)), "payload/unknown_type")
+	require.NoError(t, consumeNext(t, consumer, handle(order.Type)))
+
+	require.NoError(t, js.DeleteConsumer(t.Context(), "ORDERS", cfg.Durable))
+	cfg.DeliverPolicy, cfg.OptStartTime = jetstream.DeliverByStartTimePolicy, &start
+	consumer, err = js.CreateConsumer(t.Context(), "ORDERS", cfg)
+	require.NoError(t, err)
+	require.NoError(t, consumeNext(t, consumer, handle(order.Type), handle("new")))
+	require.Equal(t, []string{"second", "first"}, *seen)
+}
+
 func TestBytes(t *testing.T) {
 	js := connect(t, startServer(t).ClientURL())
 	stream(t, js)
@@ -116,4 +183,29 @@ func TestBytes(t *testing.T) {
 		})
 	require.NoError(t, nats.Consume(t.Context(), msg, handler, policy.Backoff{}))
 	require.Equal(t, b, got)
+}
+
+// TestTheGuide runs the consumer of docs/consumers.md.
+func TestTheGuide(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	stream(t, js)
+	_, err := newTransport(t, nats.Config{JetStream: js}).Send(t.Context(), order)
+	require.NoError(t, err)
+	consumer, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{})
+	require.NoError(t, err)
+
+	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
+	defer stop()
+	var handled []string
+	handler := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+		stop() // a shutdown must not cancel the message that is being handled
+		handled = append(handled, d.MessageID)
+		return "", ctx.Err()
+	})
+	require.NoError(t, receive(ctx, consumer, handler))
+	require.Equal(t, []string{order.MessageID}, handled)
+	require.Eventually(t, func() bool {
+		info, err := consumer.Info(t.Context())
+		return err == nil && info.AckFloor.Stream == 1
+	}, 20*time.Second, 10*time.Millisecond, "the message is acknowledged")
 }

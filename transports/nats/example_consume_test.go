@@ -15,9 +15,10 @@ func receive(ctx context.Context, orders jetstream.Consumer, handler outbox.Tran
 	handling := context.WithoutCancel(ctx) // buffered messages are handled after ctx is done
 	receiving, err := orders.Consume(func(msg jetstream.Msg) {
 		if err := nats.Consume(handling, msg, handler, policy.Backoff{}); err != nil {
-			log.Println("message", nats.Delivery(msg).MessageID, "failed:", policy.FailureOf(err).Category)
+			d, f := nats.Delivery(msg), policy.FailureOf(err)
+			log.Printf("message %q of type %q failed: %s/%s", d.MessageID, d.Type, f.Category, f.Code)
 		}
-	})
+	}, jetstream.PullMaxMessages(10)) // AckWait also runs for buffered messages
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,8 @@ import (
 
 func ExampleNew() {
 	deliver := func(db *gorm.DB) (*outbox.Processor, error) {
-		conn, err := client.Connect("nats://127.0.0.1:4222", client.MaxReconnects(-1))
+		conn, err := client.Connect("nats://127.0.0.1:4222",
+			client.MaxReconnects(-1), client.IgnoreAuthErrorAbort())
 		if err != nil {
 			return nil, err
 		}

@@ -131,6 +131,13 @@ func (t *Transport) unanswered(ctx context.Context, subject string) error {
 
 // offline returns the failure for a missing connection. Nothing has been sent.
 func offline(conn *client.Conn) error {
+	// The application closed it, or the client stopped reconnecting. Correcting the cause of its
+	// last error would not help.
+	if conn.IsClosed() {
+		return &policy.Failure{
+			Category: policy.CategoryNetwork, Code: "closed", RetryAfter: operatorDelay,
+		}
+	}
 	last := conn.LastError()
 	for code, refusal := range map[string]error{
 		"authorization": client.ErrAuthorization, "auth_expired": client.ErrAuthExpired,
@@ -138,11 +145,6 @@ func offline(conn *client.Conn) error {
 	} {
 		if errors.Is(last, refusal) {
 			return credentials(code)
-		}
-	}
-	if conn.IsClosed() { // the application closed it, or the client stopped reconnecting
-		return &policy.Failure{
-			Category: policy.CategoryNetwork, Code: "closed", RetryAfter: operatorDelay,
 		}
 	}
 	return &policy.Failure{Category: policy.CategoryNetwork, Code: "disconnected"}

@@ -20,7 +20,8 @@ func refusedForNow(code string) policy.Failure {
 	return policy.Failure{Category: policy.CategoryNetwork, Code: code, RetryAfter: time.Minute}
 }
 
-func TestC111_AFullStreamIsAKnownRefusal(t *testing.T) {
+// The status 503 does not tell a full stream from an outage. The error code and its text do.
+func TestAFullStreamIsAKnownRefusal(t *testing.T) {
 	for name, limit := range map[string]func(*jetstream.StreamConfig){
 		"messages": func(c *jetstream.StreamConfig) { c.MaxMsgs = 1 },
 		"bytes":    func(c *jetstream.StreamConfig) { c.MaxBytes = 1 },
@@ -47,8 +48,8 @@ func TestC111_AFullStreamIsAKnownRefusal(t *testing.T) {
 	}
 }
 
-// TestC111_AFullAccountIsAKnownRefusal lowers the account's limit below what it already uses.
-func TestC111_AFullAccountIsAKnownRefusal(t *testing.T) {
+// TestAFullAccountIsAKnownRefusal lowers the account's limit below what it already uses.
+func TestAFullAccountIsAKnownRefusal(t *testing.T) {
 	s := startServer(t)
 	js := connect(t, s.ClientURL())
 	stream(t, js)
@@ -63,7 +64,7 @@ func TestC111_AFullAccountIsAKnownRefusal(t *testing.T) {
 	require.Equal(t, refusedForNow("10002"), failed(context.Background(), t, transport))
 }
 
-func TestC111_AFullServerIsAKnownRefusal(t *testing.T) {
+func TestAFullServerIsAKnownRefusal(t *testing.T) {
 	small := startServer(t, func(o *server.Options) { o.JetStreamMaxMemory = 1 << 10 })
 	js := connect(t, small.ClientURL())
 	stream(t, js)

@@ -46,16 +46,17 @@ const (
 // Config configures a [Transport]. Only JetStream is required.
 type Config struct {
 	// JetStream publishes the messages. The application opens and closes its connection. Set
-	// MaxReconnects(-1) so that the client never stops reconnecting.
+	// MaxReconnects(-1) and IgnoreAuthErrorAbort(), or the client closes the connection for good
+	// after a long outage or two refused logins. Every attempt then fails with the code closed.
 	JetStream jetstream.JetStream
 	// Subject returns the subject for a message, which a stream must be listening on. Defaults to
 	// [Subject].
 	//
 	// An invalid subject is rejected permanently, with the code bad_subject, before anything is
-	// sent. A subject is invalid if it has an empty token, a wildcard or whitespace, or if it is
-	// reserved for the server and its clients. Reserved subjects start with $ or _INBOX, have _R_
-	// or _GR_ as their first token, or fall under the JetStream API prefix or the connection's
-	// inbox prefix.
+	// sent. A subject is invalid if it has an empty token, a wildcard, whitespace or more than
+	// 3,800 bytes, or if it is reserved for the server and its clients. Reserved subjects start
+	// with $ or _INBOX, have _R_ or _GR_ as their first token, or fall under the JetStream API
+	// prefix or the connection's inbox prefix.
 	Subject func(d outbox.Delivery) string
 	// Format encodes the message. Defaults to wire.Payload. For CloudEvents use
 	// wire.StructuredCloudEvents, because NATS defines no binary mode.

@@ -2,14 +2,17 @@ package nats_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/nats"
 	"github.com/gorm-outbox/outbox/transports/transporttest"
 	client "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 )
 
@@ -71,18 +74,63 @@ func TestOutage(t *testing.T) {
 	require.Equal(t, policy.Failure{Category: policy.CategoryNetwork, Code: "closed", RetryAfter: time.Minute}, f)
 }
 
-func TestRefusedPassword(t *testing.T) {
+// refuseLogins connects and then makes the server refuse the user, until correct is called.
+func refuseLogins(t *testing.T, options ...client.Option) (js jetstream.JetStream, correct func()) {
+	t.Helper()
 	s := startServer(t)
-	var current atomic.Value
-	current.Store(user)
-	js := connect(
-		t, s.ClientURL(), client.UserInfoHandler(func() (string, string) { return current.Load().(string), password }),
-	)
-	current.Store("somebody else")
+	stream(t, connect(t, s.ClientURL()))
+	var wrong atomic.Bool
+	var refusals atomic.Int32
+	js = connect(t, s.ClientURL(), append(options, client.UserInfoHandler(func() (string, string) {
+		if wrong.Load() {
+			refusals.Add(1)
+			return "somebody else", password
+		}
+		return user, password
+	}))...)
+	wrong.Store(true)
 	require.NoError(t, js.Conn().ForceReconnect())
-	eventually(t, js.Conn(), client.CLOSED)
-	f := failed(context.Background(), t, newTransport(t, nats.Config{JetStream: js}))
-	require.Equal(t, policy.CategoryCredentials, f.Category)
-	require.Equal(t, "authorization", f.Code)
-	require.Equal(t, time.Minute, f.RetryAfter)
+	refused := func() bool { return js.Conn().IsClosed() || refusals.Load() > 3 }
+	require.Eventually(t, refused, 10*time.Second, time.Millisecond)
+	return js, func() { wrong.Store(false) }
+}
+
+func TestDeliveryResumesAfterRefusedLogins(t *testing.T) {
+	js, correct := refuseLogins(t, client.IgnoreAuthErrorAbort())
+	transport := newTransport(t, nats.Config{JetStream: js})
+	want := policy.Failure{
+		Category: policy.CategoryCredentials, Code: "authorization", Class: policy.Transient,
+		RetryAfter: time.Minute,
+	}
+	reported := func() bool { return failed(t.Context(), t, transport) == want }
+	require.Eventually(t, reported, 10*time.Second, time.Millisecond)
+
+	correct()
+	eventually(t, js.Conn(), client.CONNECTED)
+	_, err := transport.Send(t.Context(), order)
+	require.NoError(t, err)
+}
+
+func TestAClientThatGaveUpIsReportedAsClosed(t *testing.T) {
+	js, _ := refuseLogins(t)
+	transport := newTransport(t, nats.Config{JetStream: js})
+	want := policy.Failure{Category: policy.CategoryNetwork, Code: "closed", RetryAfter: time.Minute}
+	require.Equal(t, want, failed(t.Context(), t, transport))
+	_, err := transport.SendBatch(t.Context(), []outbox.Delivery{order})
+	require.Equal(t, &want, err)
+}
+
+func TestALongSubjectDoesNotCloseTheConnection(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	stream(t, js)
+	send := func(length int) error {
+		subject := func(outbox.Delivery) string { return "orders." + strings.Repeat("x", length-7) }
+		_, err := newTransport(t, nats.Config{JetStream: js, Subject: subject}).Send(t.Context(), order)
+		return err
+	}
+	for _, length := range []int{5000, 3801} {
+		want := &policy.Failure{Category: policy.CategoryRejected, Code: "bad_subject", Unattempted: true}
+		require.Equal(t, want, send(length))
+	}
+	require.NoError(t, send(3800))
 }

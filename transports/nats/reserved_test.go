@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestC110_AMessageCannotCarryAServerCommand sends the subject by which the server empties a stream.
-func TestC110_AMessageCannotCarryAServerCommand(t *testing.T) {
+// TestAMessageCannotCarryAServerCommand sends the subject by which the server empties a stream.
+func TestAMessageCannotCarryAServerCommand(t *testing.T) {
 	js := connect(t, startServer(t).ClientURL())
 	stream(t, js)
 	_, err := js.Publish(context.Background(), "orders.kept", nil)
@@ -39,8 +39,8 @@ func TestC110_AMessageCannotCarryAServerCommand(t *testing.T) {
 	}
 }
 
-// TestC110_ReservedSubjects uses a connection with an API prefix and an inbox prefix of its own.
-func TestC110_ReservedSubjects(t *testing.T) {
+// TestReservedSubjects uses a connection with an API prefix and an inbox prefix of its own.
+func TestReservedSubjects(t *testing.T) {
 	login, inbox := client.UserInfo(user, password), client.CustomInboxPrefix("replies.app")
 	js := connect(t, startServer(t).ClientURL(), login, inbox)
 	stream(t, js)

@@ -39,15 +39,20 @@ func (t *Transport) reserved(subject string) bool {
 	return false
 }
 
-// publishable reports whether subject is valid for publishing: it has no empty token, no wildcard
-// and no white space.
+// maxSubject is the length of the longest subject, in bytes. By default, the server closes a
+// connection that sends a control line over 4,096 bytes. The line also holds the reply subject and
+// two sizes.
+const maxSubject = 3800
+
+// publishable reports whether subject is valid for publishing: it is not too long, and has no empty
+// token, no wildcard and no white space.
 func publishable(subject string) bool {
 	for _, token := range strings.Split(subject, ".") {
 		if token == "" || token == "*" || token == ">" || strings.ContainsFunc(token, blank) {
 			return false
 		}
 	}
-	return true
+	return len(subject) <= maxSubject
 }
 
 // blank reports whether r is white space or a control character.

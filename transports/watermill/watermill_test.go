@@ -191,7 +191,7 @@ func TestPublishersErrors(t *testing.T) {
 	}
 }
 
-func TestC110_ReservedTopics(t *testing.T) {
+func TestReservedTopics(t *testing.T) {
 	published := 0
 	count := publisher(func(string, *message.Message) error { published++; return nil })
 	fromType := func(d outbox.Delivery) string { return d.Type }

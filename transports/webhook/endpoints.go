@@ -12,6 +12,7 @@ import (
 
 const (
 	maxTimeouts  = 3               // in a row, after which an endpoint is down
+	maxProbes    = 4               // at the same time, so that most senders stay free
 	maxEndpoints = 10_000          // that are remembered
 	grace        = 5 * time.Minute // age up to which a message waits without using attempts
 )
@@ -20,11 +21,20 @@ const (
 // senders that other endpoints need.
 type endpoints struct {
 	cooldown time.Duration // negative: no endpoint is ever down
-	timeout  time.Duration // of a request
 	seed     maphash.Seed
 
-	mu     sync.Mutex
-	silent map[uint64]silence // by the hash of the URL, which can be long
+	mu      sync.Mutex
+	silent  map[uint64]silence // by the hash of the URL, which can be long
+	probing map[uint64]bool    // by the same hash
+	next    candidate          // for the last free probe
+}
+
+// candidate is the endpoint that has waited longest for a probe. Without a probe reserved for it,
+// dead endpoints with many messages would take every probe as soon as it is free.
+type candidate struct {
+	key   uint64
+	since time.Time // when its cooldown ended
+	asked time.Time // when its last message came; zero: there is no candidate
 }
 
 // silence is the state of an endpoint that has not answered.
@@ -35,27 +45,54 @@ type silence struct {
 
 func newEndpoints(cfg Config) *endpoints {
 	return &endpoints{
-		cooldown: cfg.Cooldown, timeout: cfg.Timeout,
-		seed: maphash.MakeSeed(), silent: map[uint64]silence{},
+		cooldown: cfg.Cooldown, seed: maphash.MakeSeed(),
+		silent: map[uint64]silence{}, probing: map[uint64]bool{},
 	}
 }
 
-// admit reports whether a request to the URL may start, and whether it is a probe.
-func (e *endpoints) admit(url string) (admitted, probe bool) {
-	key := maphash.String(e.seed, url)
+// admit returns the failure of a message whose request may not start. Otherwise the caller must
+// call done when it has reported the result of the request.
+//
+// A message uses an attempt only during a cooldown, when a recent request has timed out. If only
+// probes used attempts, a backlog would take years to fail. The age of the message decides instead
+// of that of the outage, because it survives a restart. Both times are the database's.
+func (e *endpoints) admit(d outbox.Delivery) (done func(), err error) {
+	key := maphash.String(e.seed, d.Recipient)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s := e.silent[key]
-	if s.timeouts < maxTimeouts {
-		return true, false
+	switch s := e.silent[key]; {
+	case s.timeouts < maxTimeouts:
+		return func() {}, nil
+	case time.Now().Before(s.until):
+		return nil, e.down(d.DueAt.Sub(d.EnqueuedAt) >= grace)
+	case e.probing[key] || !e.mayProbe(key, s.until): // the endpoint may have recovered
+		return nil, e.down(false)
 	}
+	e.probing[key] = true
+	return func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		delete(e.probing, key)
+	}, nil
+}
+
+// mayProbe reports whether a probe is free for an endpoint whose cooldown ended at since. The
+// caller holds mu.
+func (e *endpoints) mayProbe(key uint64, since time.Time) bool {
 	now := time.Now()
-	if now.Before(s.until) {
-		return false, false
+	// A waiting message returns within a cooldown, unless it has ended or gone to another process.
+	gone := now.Sub(e.next.asked) > 2*e.cooldown
+	if gone || key == e.next.key || since.Before(e.next.since) {
+		e.next = candidate{key, since, now}
 	}
-	// A time instead of a flag, so that a probe that panics cannot block the endpoint forever.
-	e.silent[key] = silence{s.timeouts, now.Add(e.timeout + e.cooldown)}
-	return true, true
+	free := maxProbes - len(e.probing)
+	if key != e.next.key {
+		return free > 1
+	}
+	if free > 0 {
+		e.next = candidate{}
+	}
+	return free > 0
 }
 
 // timedOut counts a request that got no response in time.
@@ -83,27 +120,14 @@ func (e *endpoints) finished(url string) {
 	delete(e.silent, maphash.String(e.seed, url))
 }
 
-// abandon lets the next message be the probe, after one that revealed nothing about the endpoint.
-func (e *endpoints) abandon(url string) {
-	key := maphash.String(e.seed, url)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if s, known := e.silent[key]; known {
-		e.silent[key] = silence{timeouts: s.timeouts}
-	}
-}
-
 // down returns the failure of a message that was not admitted. The delay is random, so that a
 // backlog does not return all at once.
-//
-// If only probes used attempts, a backlog would take years to fail. The age of the message decides
-// instead of that of the outage, because it survives a restart. Both times are the database's.
-func (e *endpoints) down(d outbox.Delivery) error {
+func (e *endpoints) down(usesAttempt bool) error {
 	f := &policy.Failure{
 		Category: policy.CategoryTimeout, Code: "endpoint_down",
 		RetryAfter: e.cooldown - rand.N(e.cooldown/2), RetryAlone: true,
 	}
-	if d.DueAt.Sub(d.EnqueuedAt) < grace {
+	if !usesAttempt {
 		// Unlike other unattempted messages, deferred ones do not make ProcessAll give up.
 		f.Category, f.Unattempted = policy.CategoryDeferred, true
 	}

@@ -212,3 +212,83 @@ func TestASlowFailureCountsAsATimeout(t *testing.T) {
 		requireCodes(t, transport, "no_answer", "no_answer", "no_answer", "endpoint_down")
 	})
 }
+
+// sendOld sends a message that is too old to wait for free during a cooldown.
+func sendOld(t *testing.T, transport outbox.Transport, url string) error {
+	d := delivery(url)
+	d.DueAt = d.EnqueuedAt.Add(24 * time.Hour)
+	_, err := transport.Send(t.Context(), d)
+	return err
+}
+
+func TestMessagesKeepTheirAttemptsWhileAProbeDecides(t *testing.T) {
+	onNetwork(t, webhook.Config{}, func(t *testing.T, transport *webhook.Transport, n *network) {
+		takeDown(t, transport)
+		<-time.After(time.Hour)
+		n.answer = func() (int, error) {
+			<-time.After(time.Second)
+			return http.StatusOK, nil
+		}
+		probe := make(chan error)
+		go func() { probe <- sendOld(t, transport, deadURL) }()
+		synctest.Wait()
+		require.True(t, failure(t, sendOld(t, transport, deadURL)).Unattempted)
+		require.NoError(t, <-probe)
+		require.NoError(t, sendOld(t, transport, deadURL))
+	})
+}
+
+// roundTripFunc is an http.RoundTripper.
+type roundTripFunc func(*http.Request) (*http.Response, error)
+
+func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// Sixty dead endpoints get a message every second. Another one recovers, and has a single message.
+func TestProbesAreFewAndReachEveryEndpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var hanging atomic.Int64
+		var recovered atomic.Bool
+		transport := newTransport(t, webhook.Config{
+			Secrets: fixed(secret),
+			RoundTripper: roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				if r.URL.String() == otherURL && recovered.Load() {
+					return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+				}
+				hanging.Add(1)
+				defer hanging.Add(-1)
+				<-r.Context().Done()
+				return nil, r.Context().Err()
+			}),
+		})
+		var senders sync.WaitGroup
+		defer senders.Wait()
+		traffic := func() {
+			for i := range 60 {
+				senders.Go(func() { _ = sendOld(t, transport, fmt.Sprint(deadURL, i)) })
+			}
+			synctest.Wait()
+		}
+		for range 3 {
+			traffic()
+			senders.Go(func() { _ = sendOld(t, transport, otherURL) })
+		}
+		senders.Wait()
+		recovered.Store(true)
+		<-time.After(webhook.DefaultCooldown)
+
+		for second := 0; ; second++ {
+			traffic()
+			require.LessOrEqual(t, hanging.Load(), int64(4))
+			require.Less(t, second, 60*60, "the recovered endpoint gets no probe")
+			if second%20 == 7 {
+				err := sendOld(t, transport, otherURL)
+				if err == nil {
+					t.Log("delivered after", second, "seconds")
+					return
+				}
+				require.True(t, failure(t, err).Unattempted)
+			}
+			<-time.After(time.Second)
+		}
+	})
+}

@@ -22,6 +22,8 @@ func (t *Transport) checkURL(recipient string) error {
 		return refused("bad_url")
 	case u.Scheme != "https" && u.Scheme != "http":
 		return refused("bad_url")
+	case strings.Contains(u.RawQuery, " "): // net/http would write it into the request line
+		return refused("bad_url")
 	case u.Scheme == "http" && !t.cfg.AllowHTTP:
 		return refused("scheme_not_allowed")
 	case !slices.Contains(t.cfg.Ports, portOf(u)):

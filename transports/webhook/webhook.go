@@ -31,11 +31,12 @@
 // while the application behind it restarts, and a 401 usually means that a secret is being rotated.
 // 413 and 415 are permanent here because a retry changes neither the size nor the content type.
 //
-// A transient response with Retry-After delays the message by that long, up to MaxRetryAfter. Other
-// messages are not delayed. A 429 or 503 without Retry-After delays the message until the quota
-// resets, according to RateLimit, RateLimit-Reset or X-RateLimit-Reset. These headers are ignored
-// if some quota remains. The reset value is a number of seconds, or a Unix time if it is at least
-// 1,000,000,000.
+// A transient response with Retry-After delays the message by that long, up to MaxRetryAfter, or by
+// its backoff if that is longer. The attempt counts, and other messages are not delayed.
+//
+// A 429 or 503 without Retry-After delays the message until the quota resets, according to
+// RateLimit, RateLimit-Reset or X-RateLimit-Reset. These headers are ignored if some quota remains.
+// The reset value is a number of seconds, or a Unix time if it is at least 1,000,000,000.
 //
 // # Endpoints that hang
 //
@@ -56,7 +57,7 @@
 // These failures are permanent, with the category rejected:
 //
 //   - bad_url: the recipient is not an absolute http or https URL, contains a username or password,
-//     or has a host that is a nonstandard spelling of an IP address
+//     has a space in its query, or has a host that is a nonstandard spelling of an IP address
 //   - scheme_not_allowed, port_not_allowed
 //   - body_too_large, bad_message_id, format_error, and failures from the [wire.Format]
 //
@@ -263,10 +264,11 @@ func (t *Transport) CloseIdleConnections() {
 
 // Send makes at most one request. The external ID is always empty because endpoints return none.
 func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
-	admitted, probe := t.endpoints.admit(d.Recipient)
-	if !admitted {
-		return "", t.endpoints.down(d)
+	done, err := t.endpoints.admit(d)
+	if err != nil {
+		return "", err
 	}
+	defer done()
 	limited, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
 	defer cancel()
 	var response *http.Response
@@ -278,9 +280,7 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	}
 	switch {
 	case !called || err != nil && errors.Is(limited.Err(), context.Canceled):
-		if probe {
-			t.endpoints.abandon(d.Recipient)
-		}
+		// This says nothing about the endpoint. If it was a probe, the next message is one too.
 	case err != nil && (limited.Err() != nil || time.Since(began) >= connectTimeout):
 		t.endpoints.timedOut(d.Recipient)
 	default:

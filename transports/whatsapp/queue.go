@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/keyed"
 )
 
 // maxBatch is the maximum number of messages that Kapso's queue takes in a request.
@@ -85,7 +86,11 @@ func (t transport) sendBatch(
 		if err == nil {
 			m.Template, err = t.template(ctx, d)
 		}
-		if results[i].Err = err; err == nil {
+		if keyed.MustWait(d, err) {
+			return nil, err
+		}
+		results[i].Err = err
+		if err == nil {
 			ms = append(ms, m)
 			of = append(of, i)
 		}
@@ -95,7 +100,7 @@ func (t transport) sendBatch(
 	}
 	sent, err := t.cfg.Sender.(queue).sendBatch(ctx, credentials, ms)
 	if err != nil {
-		return nil, err
+		return keyed.Failed(results, err)
 	}
 	for n, i := range of {
 		results[i] = sent[n]

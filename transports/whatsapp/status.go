@@ -131,12 +131,8 @@ func (h statusHandler) receive(w http.ResponseWriter, r *http.Request) int {
 	if !ok {
 		return http.StatusBadRequest
 	}
-	for _, report := range reports {
-		err := h.reports.Record(r.Context(), report)
-		// a retry of an invalid report would fail too
-		if err != nil && !errors.Is(err, outbox.ErrInvalid) {
-			return http.StatusInternalServerError
-		}
+	if _, err := h.reports.RecordAll(r.Context(), reports); err != nil {
+		return http.StatusInternalServerError
 	}
 	return http.StatusOK
 }

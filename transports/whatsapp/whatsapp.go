@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/address"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/provider"
 )
 
 // Config configures the transport. All fields are required. If Credentials or Params returns an
@@ -26,8 +28,9 @@ type Config struct {
 	//     credential store may recover.
 	Credentials func(ctx context.Context, tenantID string) (*Credentials, error)
 	// Params returns the template with its parameters. It must return when its context is done. An
-	// error or a panic is the permanent failure template/render, because the same data would fail
-	// again.
+	// error that contains a [policy.Failure] is returned unchanged. A network error, a context
+	// error or a database outage is the transient failure template/unavailable. Any other error or
+	// a panic is the permanent failure template/render, because the same data would fail again.
 	Params func(ctx context.Context, d outbox.Delivery) (Template, error)
 	// Sender sends the message through a provider. [Cloud] returns one.
 	Sender Sender
@@ -127,7 +130,7 @@ func (m *Message) address(recipient string) (ok bool) {
 		m.UserID = recipient
 		return true
 	}
-	m.To, ok = phoneNumber(recipient)
+	m.To, ok = address.Phone(recipient)
 	return ok
 }
 
@@ -159,9 +162,7 @@ func (t transport) credentials(ctx context.Context, d outbox.Delivery) (Credenti
 func (t transport) template(ctx context.Context, d outbox.Delivery) (Template, error) {
 	template, err := guarded("Params", func() (Template, error) { return t.cfg.Params(ctx, d) })
 	if err != nil {
-		return Template{}, told(
-			ctx, err, policy.Failure{Category: policy.CategoryTemplate, Code: "render"},
-		)
+		return Template{}, told(ctx, err, provider.RenderFailure(err))
 	}
 	if template.Name == "" {
 		template.Name = d.Type
@@ -208,35 +209,4 @@ func timeoutCode(ctx context.Context) string {
 		return "canceled"
 	}
 	return "timeout"
-}
-
-// The number of digits in the international form of a number (E.164).
-const (
-	minDigits = 7
-	maxDigits = 15
-)
-
-// phoneNumber returns the digits of a number in international form. The number may have a plus sign
-// and common punctuation. A number that begins with 0 is refused: it is a national number or has a
-// dialling prefix, and phoneNumber does not guess the country.
-func phoneNumber(s string) (digits string, ok bool) {
-	if len(s) > 4*maxDigits {
-		return "", false
-	}
-	s = strings.TrimPrefix(strings.TrimSpace(s), "+")
-	digits = strings.Map(func(r rune) rune {
-		if strings.ContainsRune(" -.()/", r) {
-			return -1
-		}
-		return r
-	}, s)
-	if len(digits) < minDigits || len(digits) > maxDigits || digits[0] == '0' {
-		return "", false
-	}
-	for i := 0; i < len(digits); i++ {
-		if digits[i] < '0' || digits[i] > '9' {
-			return "", false
-		}
-	}
-	return digits, true
 }

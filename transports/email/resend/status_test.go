@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -200,6 +201,20 @@ func TestStatusHandlerLeavesAloneWhatIsNotOurs(t *testing.T) {
 		require.Equal(t, http.StatusOK, signed("msg_1", body).post(t, d), body)
 	}
 	require.Nil(t, d.record(t, "outbox").ReportStatus)
+}
+
+func TestStatusHandlerWarnsOnceOfDeleteSent(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	for deleteSent, warnings := range map[bool]int{false: 0, true: 1} {
+		var log strings.Builder
+		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+		d := openDesk(t, nil, outbox.Plugin{DeleteSent: deleteSent})
+		body := report("email.complained", "2026-01-02T03:04:05Z", `{}`, "")
+		for range 2 {
+			require.Equal(t, http.StatusOK, signed("msg_1", body).post(t, d))
+		}
+		require.Equal(t, warnings, strings.Count(log.String(), "DeleteSent"))
+	}
 }
 
 func TestStatusHandlerRefuses(t *testing.T) {

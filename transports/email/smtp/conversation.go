@@ -192,7 +192,7 @@ func (c *conversation) hand(client *gomail.Client, e email.Email, mime []byte) e
 	for _, a := range slices.Concat(e.Cc, e.Bcc) {
 		var said *textproto.Error
 		err := client.Rcpt("<" + a.Address + ">")
-		if err != nil && (!errors.As(err, &said) || said.Code == 421) { // the connection has ended
+		if err != nil && (!errors.As(err, &said) || !newReply(c.at, said).leavesOut()) {
 			return err
 		}
 	}

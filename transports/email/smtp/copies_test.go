@@ -39,7 +39,11 @@ func TestCopies(t *testing.T) {
 }
 
 func TestARefusedCopyIsLeftOut(t *testing.T) {
-	for reply, sent := range map[string]bool{"550 5.1.1 no such user": true, "451 4.2.0 later": true, "421 closing": false} {
+	for reply, sent := range map[string]bool{
+		"550 5.1.1 no such user": true, "452 4.2.2 mailbox full": true, "421 closing": false,
+		"450 4.1.2 Domain not found": true, "450 4.1.1 unverified address": true,
+		"451 4.3.0 lookup failure": false, "450 4.7.1 quota exceeded": false, "550 5.4.5 daily limit": false,
+	} {
 		port := startScript(t, func(s script) {
 			s.say("220 mail.example")
 			for _, step := range []struct{ word, reply string }{
@@ -63,7 +67,7 @@ func TestARefusedCopyIsLeftOut(t *testing.T) {
 			require.NoError(t, err, reply)
 			continue
 		}
-		require.Equal(t, policy.Transient, policy.Classify(err))
+		require.Equal(t, policy.Transient, policy.Classify(err), reply)
 	}
 }
 

@@ -31,8 +31,8 @@ func newPool(conns int, idle time.Duration) *pool {
 	return &pool{slots: make(chan struct{}, conns), idle: idle}
 }
 
-// enter waits for a free slot. It returns false if ctx ends first, or if less than a tenth of the
-// time is left, which is too short for an e-mail.
+// enter waits for a free slot. It returns false if ctx ends first, or if less than half of the
+// time is left: an e-mail that times out while the server confirms it is sent twice.
 func (p *pool) enter(ctx context.Context) bool {
 	began := time.Now()
 	select {
@@ -40,7 +40,7 @@ func (p *pool) enter(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
-	if end, limited := ctx.Deadline(); limited && time.Until(end) < end.Sub(began)/10 {
+	if end, limited := ctx.Deadline(); limited && time.Until(end) < end.Sub(began)/2 {
 		<-p.slots
 		return false
 	}

@@ -1,8 +1,10 @@
 package smtp
 
 import (
+	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -43,4 +45,17 @@ func TestWithheldSlotsReturn(t *testing.T) {
 	require.True(t, p.enter(t.Context()))
 	p.leave(false, now.Add(maxAge))
 	require.Empty(t, p.slots)
+}
+
+func TestAnEmailDoesNotStartLateInItsTimeout(t *testing.T) {
+	for wait, starts := range map[time.Duration]bool{25 * time.Second: true, 35 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPool(1, time.Minute)
+			require.True(t, p.enter(t.Context()))
+			time.AfterFunc(wait, func() { p.leave(false, time.Now()) })
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			require.Equal(t, starts, p.enter(ctx), wait)
+		})
+	}
 }

@@ -164,3 +164,24 @@ func TestIDOfTheProvider(t *testing.T) {
 		}
 	}
 }
+
+// Anyone can enter such an address in a form.
+func TestAnAddressInAReplyIsNotMistakenForALimit(t *testing.T) {
+	for says, category := range map[string]policy.Category{
+		"550 5.1.1 <bob@fullthrottle.example>: Recipient address rejected": policy.CategoryNumber,
+		"550 daily-rate@hotel.example: no such user":                       policy.CategoryNumber,
+		"550 5.1.2 Host fullthrottle.example not found":                    policy.CategoryNumber,
+		"450 4.1.1 <bob@fullthrottle.example>: unverified address":         policy.CategoryNetwork,
+		"550 No user found":       policy.CategoryNumber,
+		"550 Unrouteable address": policy.CategoryNumber,
+	} {
+		port := startScript(t, func(s script) {
+			if s.upTo("RCPT") {
+				s.say(says)
+				s.hear("QUIT")
+			}
+		})
+		_, err := plainSender(t, port).Send(context.Background(), mail())
+		require.Equal(t, category, policy.FailureOf(err).Category, says)
+	}
+}

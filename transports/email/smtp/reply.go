@@ -25,7 +25,7 @@ func (c *conversation) failure(ctx context.Context, err error) error {
 	f := &policy.Failure{Category: policy.CategoryNetwork, OutcomeUnknown: c.at == stageEnd}
 	switch {
 	case errors.As(err, &said):
-		r := reply{c.at, said.Code, enhanced.FindString(said.Msg), said.Msg}
+		r := newReply(c.at, said)
 		f = r.failure()
 		c.crowded = f.Unattempted
 		c.deferrals.judge(f, r, c.to)
@@ -73,7 +73,25 @@ type reply struct {
 	at     stage
 	code   int
 	status string // the enhanced code; may be empty
-	text   string
+	text   string // without addresses, whose words would be mistaken for those of the server
+}
+
+var addresses = regexp.MustCompile(`<[^>]*>|\S+@\S+`)
+
+func newReply(at stage, said *textproto.Error) reply {
+	text := addresses.ReplaceAllString(said.Msg, "")
+	return reply{at, said.Code, enhanced.FindString(said.Msg), text}
+}
+
+// leavesOut reports whether an e-mail is sent without the copy that got this reply. A refusal for
+// now delays the whole e-mail instead, unless it can last: the mailbox is unknown, disabled or
+// full, or its domain is not found.
+func (r reply) leavesOut() bool {
+	if r.code == 421 || r.accountLimit() > 0 {
+		return false
+	}
+	lasting := []string{"4.1.1", "4.1.2", "4.2.1", "4.2.2"}
+	return r.code/100 != 4 || slices.Contains(lasting, r.status)
 }
 
 // failure classifies the reply. Limits and faults of the account come first. A message is rejected
@@ -125,31 +143,30 @@ var (
 // These patterns recognise what a refusal is about. Providers use the codes above for faults of the
 // sender too, and some send no enhanced code.
 var (
-	addresses  = regexp.MustCompile(`<[^>]*>|\S+@\S+`)
 	senderText = regexp.MustCompile(`(?i)\b(sender|sending|helo|ehlo|client)\b`)
 	ownerText  = regexp.MustCompile(`(?i)\b(domain|account)\b`)
 	otherText  = regexp.MustCompile(`(?i)\brecipient\b|\btried to reach\b`)
 	noUserText = regexp.MustCompile(`(?i)\b(no such|unknown|invalid) (user|mailbox|recipient)\b` +
-		`|\b(user|mailbox|recipient)\b.{0,20}\b(unknown|unavailable|not found|not exist)\b`)
+		`|\b(user|mailbox|recipient)\b.{0,20}\b(unknown|unavailable|not found|not exist)\b` +
+		`|\bno (user|mailbox) found\b|\bunroute?able address\b`)
 	sizeText = regexp.MustCompile(`(?i)\btoo (large|big)\b|\bsize\b.{0,20}\b(limit|exceed)`)
 )
 
 // aboutMessage returns the category of a refusal that is certainly about the recipient or the
 // content of this e-mail, and "" for all others.
 func (r reply) aboutMessage() policy.Category {
-	text := addresses.ReplaceAllString(r.text, "")
 	vague := r.status == "" || strings.HasSuffix(r.status, ".0")
 	switch {
-	case senderText.MatchString(text),
-		ownerText.MatchString(text) && !otherText.MatchString(text):
+	case senderText.MatchString(r.text),
+		ownerText.MatchString(r.text) && !otherText.MatchString(r.text):
 		return ""
 	case slices.Contains(tooLarge, r.status), strings.HasPrefix(r.status, "5.6."),
-		vague && sizeText.MatchString(text):
+		vague && sizeText.MatchString(r.text):
 		return policy.CategoryRejected
 	case r.at < stageRecipient:
 		return ""
 	case slices.Contains(noMailbox, r.status), r.status == "5.2.1" && r.at == stageRecipient,
-		vague && noUserText.MatchString(text):
+		vague && noUserText.MatchString(r.text):
 		return policy.CategoryNumber
 	}
 	return ""

@@ -40,6 +40,9 @@ func newTransport() *http.Transport {
 		MaxIdleConns:           100,
 		MaxIdleConnsPerHost:    20,
 		MaxResponseHeaderBytes: MaxAnswer,
+		// A request that times out leaves its HTTP/2 connection open. Without pings, later requests
+		// would keep using a connection that has gone silent.
+		HTTP2: &http.HTTP2Config{SendPingTimeout: 10 * time.Second, PingTimeout: 5 * time.Second},
 	}
 }
 

@@ -27,11 +27,33 @@ const early = time.Minute
 // errEarly makes the provider repeat a report that may be ahead of the worker.
 var errEarly = errors.New("no record matches this recent report yet")
 
-// Record stores a report. It needs no inbox for repeated webhooks, because the same report changes
+// functionError is implemented by the error of an Undelivered function.
+type functionError interface{ ConcernsOneReport() }
+
+// RecordAll stores the reports of one webhook, and returns how many are invalid. After an error the
+// provider must repeat the webhook. A report that is invalid, or whose Undelivered function fails,
+// does not keep the others from being stored.
+func (r Reports) RecordAll(
+	ctx context.Context, all []outbox.DeliveryReport,
+) (invalid int, failed error) {
+	for _, report := range all {
+		switch err := r.record(ctx, report); {
+		case errors.Is(err, outbox.ErrInvalid):
+			invalid++
+		case errors.As(err, new(functionError)):
+			failed = err
+		case err != nil:
+			return invalid, err
+		}
+	}
+	return invalid, failed
+}
+
+// record stores a report. It needs no inbox for repeated webhooks, because the same report changes
 // nothing. Each report has its own transaction: concurrent webhooks can contain the same messages,
 // and would deadlock in larger transactions. A report for an unknown message is no error, because
 // the account may have other uses, unless the worker may be about to store its external id.
-func (r Reports) Record(ctx context.Context, report outbox.DeliveryReport) error {
+func (r Reports) record(ctx context.Context, report outbox.DeliveryReport) error {
 	record := outbox.RecordReport
 	if r.Plugin != nil {
 		record = r.Plugin.RecordReport

@@ -97,21 +97,13 @@ func (h webhook) receive(w http.ResponseWriter, r *http.Request) error {
 	return h.record(r.Context(), reports)
 }
 
-// record stores the reports. One that cannot be stored does not keep the others from it.
+// record stores the reports. It refuses a webhook whose reports are all invalid.
 func (h webhook) record(ctx context.Context, reports []outbox.DeliveryReport) error {
-	invalid := 0
-	for _, report := range reports {
-		err := h.reports.Record(ctx, report)
-		if errors.Is(err, outbox.ErrInvalid) {
-			invalid++
-		} else if err != nil {
-			return err
-		}
-	}
+	invalid, err := h.reports.RecordAll(ctx, reports)
 	if invalid > 0 && invalid == len(reports) {
 		return Malformed("no usable event")
 	}
-	return nil
+	return err
 }
 
 var word = regexp.MustCompile(`^[A-Za-z0-9_-]{1,31}$`)

@@ -32,7 +32,7 @@ func Wait(status int, h http.Header, now time.Time, limit time.Duration) time.Du
 // be 31 years.
 const epoch = 1_000_000_000
 
-// parse parses a number of seconds, a Unix time or an HTTP date.
+// parse parses a number of seconds, an HTTP date, or a Unix time in seconds or a smaller unit.
 func parse(text string, now time.Time, limit time.Duration) (wait time.Duration, ok bool) {
 	text = strings.TrimSpace(text)
 	if at, err := http.ParseTime(text); err == nil {
@@ -44,6 +44,9 @@ func parse(text string, now time.Time, limit time.Duration) (wait time.Duration,
 	seconds, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		return limit, true // too many digits for an integer
+	}
+	for seconds >= 1000*epoch { // milliseconds, microseconds or nanoseconds; round up
+		seconds = (seconds-1)/1000 + 1
 	}
 	if seconds >= epoch {
 		seconds = max(seconds-now.Unix(), 0)

@@ -70,9 +70,12 @@ func TestRateLimit(t *testing.T) {
 		"X, their clock": {
 			map[string]string{"X-RateLimit-Reset": unix(time.Hour), "Date": date(59 * time.Minute)}, time.Minute,
 		},
-		"X, past":         {map[string]string{"X-RateLimit-Reset": unix(-time.Minute)}, 0},
-		"X, far":          {map[string]string{"X-RateLimit-Reset": unix(1000 * time.Hour)}, time.Hour},
-		"X, milliseconds": {map[string]string{"X-RateLimit-Reset": unix(time.Minute) + "000"}, time.Hour},
+		"X, past":              {map[string]string{"X-RateLimit-Reset": unix(-time.Minute)}, 0},
+		"X, far":               {map[string]string{"X-RateLimit-Reset": unix(1000 * time.Hour)}, time.Hour},
+		"X, milliseconds":      {map[string]string{"X-RateLimit-Reset": unix(time.Minute) + "000"}, time.Minute},
+		"X, part of a second":  {map[string]string{"X-RateLimit-Reset": unix(4*time.Second) + "001"}, 5 * time.Second},
+		"X, past milliseconds": {map[string]string{"X-RateLimit-Reset": unix(-time.Minute) + "000"}, 0},
+		"X, nanoseconds":       {map[string]string{"X-RateLimit-Reset": unix(time.Minute) + "000000000"}, time.Minute},
 		"X, remains": {
 			map[string]string{"X-RateLimit-Reset": unix(time.Minute), "X-RateLimit-Remaining": "4999"}, 0,
 		},
