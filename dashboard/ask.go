@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"gorm.io/gorm"
 )
 
@@ -17,6 +19,7 @@ func (h *Handler) ask(db *gorm.DB, last snapshot) snapshot {
 	now.topics, now.err = h.options.Plugin.StatsUpTo(db, countLimit)
 	for _, more := range []func(*gorm.DB, *snapshot) error{
 		h.countMoreDead, h.readLanes, h.readMinutes, h.countOld, h.explainLate,
+		h.findOutages, h.findDeadWorkers,
 	} {
 		if now.err == nil {
 			now.err = more(db, &now)
@@ -45,6 +48,29 @@ func (h *Handler) readMinutes(db *gorm.DB, now *snapshot) error {
 	}
 	now.minutes = minutes
 	return err
+}
+
+func (h *Handler) findOutages(db *gorm.DB, now *snapshot) (err error) {
+	now.outages, err = health.Outages(db, h.options.Plugin, now.topics)
+	return err
+}
+
+// findDeadWorkers finds the dead workers that hold leases. Counting leases reads the whole backlog,
+// so it does nothing if that is large. The role of the dashboard may lack the right to read the
+// workers, which costs only this hint.
+func (h *Handler) findDeadWorkers(db *gorm.DB, now *snapshot) error {
+	leased := func(t outbox.TopicStats) bool { return t.Processing > t.LeaseExpired }
+	capped := func(t outbox.TopicStats) bool { return t.Capped }
+	if !slices.ContainsFunc(now.topics, leased) || slices.ContainsFunc(now.topics, capped) {
+		return nil
+	}
+	all, _ := h.options.Plugin.Workers(db)
+	for _, w := range all {
+		if holdsUp(all, w) {
+			now.deadWorkers = append(now.deadWorkers, w)
+		}
+	}
+	return nil
 }
 
 // deadStats are statistics whose counts of dead messages go further than those of a snapshot.
@@ -91,13 +117,16 @@ type oldRecords struct {
 	until time.Time // when they are counted again
 }
 
-// countOld counts old records once an hour.
+// countOld counts old records once an hour. They can be far apart among old ones that are dead or
+// were replaced, so it settles for those that it finds in a moment.
 func (h *Handler) countOld(db *gorm.DB, now *snapshot) (err error) {
 	if time.Now().Before(now.old.until) {
 		return nil
 	}
 	now.old.until = time.Now().Add(time.Hour)
-	now.old.count, err = h.options.Plugin.Purge(db, outbox.PurgeOptions{
+	ctx, cancel := context.WithTimeout(db.Statement.Context, h.options.Timeout/5)
+	defer cancel()
+	now.old.count, err = h.options.Plugin.Purge(db.WithContext(ctx), outbox.PurgeOptions{
 		OlderThan: purgeAge, DryRun: true, Filter: outbox.Filter{
 			Limit: countLimit,
 			Statuses: []outbox.Status{
@@ -105,6 +134,9 @@ func (h *Handler) countOld(db *gorm.DB, now *snapshot) (err error) {
 			},
 		},
 	})
+	if ctx.Err() != nil {
+		return nil
+	}
 	return err
 }
 
@@ -120,7 +152,7 @@ func (h *Handler) explainLate(db *gorm.DB, now *snapshot) (err error) {
 		since := time.Now().Add(-t.OldestFailing)
 		now.why = fmt.Sprintf("Messages on %s have been failing since %s, most often with %s.",
 			t.Topic, iso(since), errorName(t.FailingCategory, t.FailingCode))
-	case t.OldestDue >= lateAfter:
+	case health.Late(t):
 		now.why, err = h.explainOldest(db, t.Topic)
 	}
 	return err

@@ -23,7 +23,7 @@ type confirmation struct {
 	Action Verb `json:"action"`
 	// Count is the number of messages that the action affects.
 	Count int64 `json:"count"`
-	// More reports that the count is incomplete, because it took too long.
+	// More reports that the count is incomplete, because it took too long. It can then be zero.
 	More bool `json:"more"`
 	// Until is the end of the selection: the action leaves messages that ended later, or that were
 	// enqueued later if it is cancel.
@@ -38,6 +38,8 @@ type confirmation struct {
 	InFlight int64 `json:"in_flight,omitempty"`
 	// Held are the selected lanes that a provider's failures hold. A retry does not end the hold.
 	Held []outbox.LaneState `json:"held,omitempty"`
+	// InRequest reports that the action would stop after requestLimit, because Run is not running.
+	InRequest bool `json:"-"`
 }
 
 // confirmPage counts the messages that an action would affect.
@@ -66,35 +68,45 @@ func (h *Handler) confirmPage(verb Verb) func(r *http.Request) (view, error) {
 			return view{}, err
 		}
 		b := bulk{verb: verb, filter: f, until: now.Add(time.Millisecond)} // it is exclusive
-		// The rest of the time is for the page.
-		ctx, cancel := context.WithTimeout(r.Context(), h.options.Timeout*4/5)
-		defer cancel()
-		began := time.Now()
-		n, err := b.run(h.db.WithContext(ctx), h.options.Plugin, true, func(done int64) {
-			if done > 0 && time.Since(began) > countTime {
-				cancel() // "more than" is enough to decide about so many
-			}
-		})
-		more := err != nil && ctx.Err() != nil
-		switch {
-		case more && n == 0:
-			return view{}, context.DeadlineExceeded
-		case err != nil && !more:
+		n, more, err := h.count(r, b)
+		if err != nil {
 			return view{}, err
 		}
 		data := confirmation{
 			Action: verb, Count: n, More: more, Until: b.until, Filter: filterQuery(q),
+			InRequest: !h.operations.served(),
 		}
 		if id := q.Get("recipient_of"); id != "" {
 			data.Filter.Set("recipient_of", id)
 		}
-		if err := h.describe(r, &data, f); err != nil {
-			return view{}, err
+		if err := h.describe(r, &data, f); err != nil && r.Context().Err() == nil {
+			return view{}, err // if the time is up, the page does without
 		}
 		return view{
 			Template: "confirm", Title: data.What(), Section: "messages", Data: data,
 		}, nil
 	}
+}
+
+// count counts the messages of an action. more reports that it has run out of time, as it does if
+// the filter scans a large table. The action has more time, so a person can still confirm it.
+func (h *Handler) count(r *http.Request, b bulk) (n int64, more bool, err error) {
+	// The rest of the time is for the page.
+	ctx, cancel := context.WithTimeout(r.Context(), h.options.Timeout*4/5)
+	defer cancel()
+	began := time.Now()
+	n, err = b.run(h.db.WithContext(ctx), h.options.Plugin, true, func(done int64) {
+		if done > 0 && time.Since(began) > countTime {
+			cancel() // "more than" is enough to decide about so many
+		}
+	})
+	switch {
+	case err == nil || ctx.Err() == nil:
+		return n, false, err
+	case n == 0 && wantsJSON(r): // a script would conclude that there is nothing to do
+		return 0, false, context.DeadlineExceeded
+	}
+	return n, true, nil
 }
 
 // selectFound turns the result of a search into a selection. Ticked messages come first, then all
@@ -172,6 +184,9 @@ func (h *Handler) describe(r *http.Request, c *confirmation, f outbox.Filter) er
 	db := h.db.WithContext(r.Context())
 	switch c.Action {
 	case redact:
+		if c.More { // it would take as long
+			return nil
+		}
 		left, err := h.options.Plugin.Remaining(db, f)
 		c.InFlight = left.Sending
 		return err
@@ -222,8 +237,19 @@ func (c confirmation) What() string { return c.Text().what(c.Count, c.More) }
 // Effects describes what the action does.
 func (c confirmation) Effects() string { return c.Text().effects(c.Count) }
 
-// Typed reports whether the user has to type the number of messages.
-func (c confirmation) Typed() bool { return c.Count > typeAbove || c.More }
+// Typed returns what the user has to type, or an empty string.
+func (c confirmation) Typed() string { return toType(c.Count, c.More) }
+
+// toType returns the text that confirms an action on many messages, or on an unknown number.
+func toType(count int64, more bool) string {
+	switch {
+	case more && count == 0:
+		return "all"
+	case more || count > typeAbove:
+		return strconv.FormatInt(count, 10)
+	}
+	return ""
+}
 
 // rateOption is a choice of how fast messages are sent again.
 type rateOption struct {
@@ -242,6 +268,12 @@ func (c confirmation) Rates() []rateOption {
 		return nil
 	}
 	rates := []rateOption{{Text: "All at once"}}
+	if c.Count == 0 { // it is unknown
+		for _, perSecond := range []float64{100, 10, 1} {
+			rates = append(rates, rateOption{perSecond, rate(perSecond), perSecond == 10})
+		}
+		return rates
+	}
 	for _, span := range []time.Duration{
 		time.Minute, 10 * time.Minute, time.Hour, 6 * time.Hour,
 	} {
@@ -322,11 +354,12 @@ var errIncomplete = refusal{http.StatusBadRequest, "The form is incomplete. Relo
 
 // confirmedCount reads how many messages the user has confirmed, and how many are sent per second.
 func confirmedCount(form url.Values) (count int64, rate float64, err error) {
-	if count, err = strconv.ParseInt(form.Get("count"), 10, 64); err != nil || count < 1 {
+	more := confirmedMore(form)
+	count, err = strconv.ParseInt(form.Get("count"), 10, 64)
+	if err != nil || count < 0 || count == 0 && !more {
 		return 0, 0, errIncomplete
 	}
-	more := confirmedMore(form)
-	if text := form.Get("count"); (count > typeAbove || more) && form.Get("typed") != text {
+	if text := toType(count, more); text != "" && form.Get("typed") != text {
 		return 0, 0, refusal{
 			http.StatusBadRequest, "Nothing was changed: type " + text + " to confirm the number.",
 		}

@@ -16,12 +16,12 @@ import (
 )
 
 func Example() {
-	var (
-		ctx    context.Context
-		db     *gorm.DB // with outbox.Plugin
-		logger *slog.Logger
-		mux    *http.ServeMux
-	)
+	db, err := gorm.Open(sqlite.Open("file:/readonly?vfs=memdb"), &gorm.Config{})
+	check(err)
+	check(db.Use(outbox.Plugin{}))
+	mux, logger := http.NewServeMux(), slog.Default()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
 
 	h, err := dashboard.New(db, dashboard.Options{
 		Authorize: dashboard.ReadOnly,
@@ -30,6 +30,12 @@ func Example() {
 	check(err)
 	go h.Run(ctx) // optional: charts without gaps
 	mux.Handle("/outbox/", requireAdmin(h))
+
+	fmt.Println(open(mux, "admin", "/outbox/"))
+	fmt.Println(open(mux, "admin", "/outbox/pause"))
+	// Output:
+	// 200 <title>Overview · Outbox</title>
+	// 403 <title>Forbidden · Outbox</title>
 }
 
 // The application authenticates its users. Here, everyone may view, and admins may also pause,
@@ -56,10 +62,12 @@ func ExampleNew() {
 
 	fmt.Println(open(mux, "ana", "/outbox/"))
 	fmt.Println(open(mux, "ana", "/outbox/pause"))
+	fmt.Println(open(mux, "admin", "/outbox/pause"))
 	fmt.Println(open(mux, "", "/outbox/"))
 	// Output:
 	// 200 <title>Overview · Outbox</title>
 	// 403 <title>Forbidden · Outbox</title>
+	// 200 <title>Pause · Outbox</title>
 	// 401
 }
 

@@ -43,18 +43,31 @@ func filterQuery(q url.Values) url.Values {
 // maxValues limits the ids of a filter, because pages repeat them in their links.
 const maxValues = 1000
 
-// parseFilter returns the filter of a query or a form. Without parameters, it selects all records.
-func parseFilter(q url.Values) (outbox.Filter, error) {
-	q = filterQuery(q)
+// checkValues refuses values that no filter can have.
+func checkValues(q url.Values) error {
 	if len(q["id"]) > maxValues || len(q["status"]) > maxValues {
-		return outbox.Filter{}, refusal{
+		return refusal{
 			http.StatusBadRequest, "Select at most " + count(maxValues) + " messages by ID.",
 		}
 	}
 	for name := range q {
-		if text := q.Get(name); !utf8.ValidString(text) || strings.Contains(text, "\x00") {
-			return outbox.Filter{}, refusal{http.StatusBadRequest, "A filter must be valid text."}
+		text := q.Get(name)
+		if !utf8.ValidString(text) || strings.Contains(text, "\x00") {
+			return refusal{http.StatusBadRequest, "A filter must be valid text."}
 		}
+		// False could mean either no filter or the opposite one, so it is refused.
+		if yes, _ := strconv.ParseBool(text); !yes && (name == "blocking" || name == "no_code") {
+			return refusal{http.StatusBadRequest, "Set " + name + " to 1, or leave it out."}
+		}
+	}
+	return nil
+}
+
+// parseFilter returns the filter of a query or a form. Without parameters, it selects all records.
+func parseFilter(q url.Values) (outbox.Filter, error) {
+	q = filterQuery(q)
+	if err := checkValues(q); err != nil {
+		return outbox.Filter{}, err
 	}
 	f := outbox.Filter{
 		Topic: q.Get("topic"), Type: q.Get("type"), TenantID: q.Get("tenant"),

@@ -120,7 +120,7 @@ func (f *Fleet) divideForm(r *http.Request, verb Verb) (map[*Handler]url.Values,
 			left = max(left-count, -1)
 		}
 	}
-	if left != 0 {
+	if left != 0 || total == 0 {
 		return nil, errIncomplete
 	}
 	for _, form := range forms { // before any database is changed

@@ -15,27 +15,27 @@ import (
 
 // functions are available in all templates.
 var functions = template.FuncMap{
-	"count":     count,
-	"atLeast":   atLeast,
-	"rate":      rate,
-	"perMinute": perMinute,
-	"since":     since,
-	"ago":       ago,
-	"utc":       utc,
-	"full":      full,
-	"past":      past,
-	"ended":     ended,
-	"lastError": lastError,
-	"cause":     errorName,
-	"iso":       iso,
-	"zoned":     zoned,
-	"verb":      verbText,
-	"status":    statusText,
-	"tone":      statusTone,
-	"reason":    reasonText,
-	"bounced":   bounced,
-	"lower":     strings.ToLower,
-	"record":    recordPath,
+	"count":       count,
+	"atLeast":     atLeast,
+	"rate":        rate,
+	"perMinute":   perMinute,
+	"since":       since,
+	"ago":         ago,
+	"utc":         utc,
+	"full":        full,
+	"past":        past,
+	"ended":       ended,
+	"lastError":   lastError,
+	"cause":       errorName,
+	"iso":         iso,
+	"zoned":       zoned,
+	"verb":        verbText,
+	"status":      statusText,
+	"tone":        statusTone,
+	"reason":      reasonText,
+	"undelivered": undelivered,
+	"lower":       strings.ToLower,
+	"record":      recordPath,
 }
 
 // recordPath returns the path of the page of a record.
@@ -195,9 +195,17 @@ func ended(r outbox.Record) time.Time {
 	return r.DueAt
 }
 
-// bounced reports whether the provider has reported that a message bounced.
-func bounced(r outbox.Record) bool {
-	return r.ReportStatus != nil && *r.ReportStatus == outbox.ReportBounced
+// undelivered returns the badge of a message that the provider accepted and then reported as not
+// delivered, or an empty string.
+func undelivered(r outbox.Record) string {
+	switch {
+	case r.ReportStatus == nil:
+	case *r.ReportStatus == outbox.ReportBounced:
+		return "Bounced"
+	case *r.ReportStatus == outbox.ReportFailed:
+		return "Not delivered"
+	}
+	return ""
 }
 
 // lastError returns the cause of the last failed attempt of a record that has not been sent.

@@ -29,7 +29,7 @@ var (
 )
 
 // A message can contain anything, and so can a link that somebody sends.
-func TestC210_HostileDataAddsNothingToAPage(t *testing.T) {
+func TestHostileDataAddsNothingToAPage(t *testing.T) {
 	for _, mark := range []string{
 		`"><script>alert(1)</script><svg onload=alert(1)>`,
 		`' onmouseover='alert(1)' style='x`,
@@ -49,6 +49,8 @@ func TestC210_HostileDataAddsNothingToAPage(t *testing.T) {
 					q.Set(name, mark)
 				}
 			}
+			q.Set("blocking", "1")
+			q.Set("no_code", "1")
 			form := preview(t, h, "/cancel", url.Values{"topic": {mark}, "type": {mark}})
 			form.Set("count", "1")
 			require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/cancel", form).Code)

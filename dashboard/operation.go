@@ -35,7 +35,7 @@ func newOperation(o outbox.Operation) operation {
 }
 
 // hasNoCutoff reports whether an operation is a purge whose age was not recorded, as by the command
-// of commit 4f0f208.
+// of release 0.2.
 func hasNoCutoff(o outbox.Operation) bool {
 	return Verb(o.Action) == Purge && o.Filter.IDs == nil && o.Filter.EndedTo.IsZero()
 }
@@ -99,29 +99,41 @@ func (op operation) Tone() string {
 	return "bad"
 }
 
+// Uncertain reports whether more messages may have changed than Done says.
+func (op operation) Uncertain() bool {
+	return op.State == outbox.OperationFailed || op.State == outbox.OperationLost
+}
+
 // Result describes what has been done so far.
 func (op operation) Result() string {
 	if !op.Bulk() {
 		return op.Note
 	}
 	done := textOf(op.Action, op.Filter).done
-	text := count(op.Done) + " of " + count(op.Count) + " messages have " + done + "."
-	if op.Count == 0 { // the command confirms no number
-		text = count(op.Done) + " messages have " + done + "."
+	text := count(op.Done)
+	if op.Uncertain() {
+		text = "At least " + text
 	}
-	if op.Count <= 1 && op.Done == 1 {
-		return "The message has " + done + "."
+	if op.Count > 0 { // the command confirms no number
+		text += " of " + count(op.Count)
+	}
+	text += " messages have " + done + "."
+	if op.Count <= 1 && op.Done == 1 && op.State == outbox.OperationFinished {
+		text = "The message has " + done + "."
 	}
 	switch {
 	case op.State == outbox.OperationFailed:
 		text += " Then a database error occurred. See the application's log for details."
 	case op.State == outbox.OperationLost:
-		text += " Then its process exited or lost its database connection. The rest is unchanged."
+		text += " Then its process exited or lost its database connection."
 	case op.State == outbox.OperationStopped:
-		text += " The rest is unchanged."
+		text += " The rest is unchanged. The operation was stopped, or messages stayed locked " +
+			"or in flight."
 	case op.Incomplete():
-		text += " The others were in flight or are new, and still have their content. Search " +
-			"again when they have finished, and delete it."
+		text += " The others still have their content: they were in flight, are new, or are " +
+			"copies for other destinations. Search by recipient or key, and delete it."
+	case op.State == outbox.OperationFinished && op.Action == redact && op.Count == 0:
+		text += " Any that were in flight still have their content, so search again."
 	case op.State == outbox.OperationFinished && op.Done < op.Count:
 		text += " The others changed in the meantime."
 	}

@@ -53,6 +53,13 @@ func (o *operations) serve(ctx context.Context) (end func()) {
 	}
 }
 
+// served reports whether operations continue after their requests.
+func (o *operations) served() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.base != nil
+}
+
 // add begins a job, unless another one is running. It returns the context for its work. background
 // reports whether the work may outlive the request.
 func (o *operations) add(begin func() outbox.Operation) (
@@ -115,10 +122,8 @@ func (h *Handler) begin(verb Verb) func(r *http.Request) (string, any, error) {
 		if err == nil {
 			err = b.check(h.db, h.options.Plugin)
 		}
-		if err == nil && verb == redact { // the result is measured against all that have content
-			var left outbox.Remainder
-			left, err = h.options.Plugin.Remaining(h.db.WithContext(r.Context()), b.filter)
-			count = max(count, left.Total())
+		if err == nil && verb == redact && count > 0 {
+			count, err = h.withContent(r, b.filter, count)
 		}
 		if err != nil {
 			return "", nil, err
@@ -147,6 +152,18 @@ func (h *Handler) begin(verb Verb) func(r *http.Request) (string, any, error) {
 		now, err := h.look(r, number)
 		return "operations/" + strconv.FormatInt(number, 10), now, err
 	}
+}
+
+// withContent returns the number of messages against which the result of a redaction is measured:
+// all that have content. It is zero if counting them takes too long.
+func (h *Handler) withContent(r *http.Request, f outbox.Filter, confirmed int64) (int64, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), h.options.Timeout/2)
+	defer cancel()
+	left, err := h.options.Plugin.Remaining(h.db.WithContext(ctx), f)
+	if err != nil && ctx.Err() != nil {
+		return 0, nil
+	}
+	return max(confirmed, left.Total()), err
 }
 
 // record records who does something. Without the record, the work goes on: the role of the

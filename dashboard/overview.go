@@ -17,6 +17,9 @@ type overview struct {
 	Worst  *topic             `json:"-"`   // whose message waits longest; nil if none does
 	Old    int64              `json:"-"`   // records that ended long ago, at most countLimit
 	Since  time.Time          `json:"-"`   // start of the charts
+
+	Rates       []outbox.TenantRate `json:"-"`
+	DeadWorkers []outbox.Worker     `json:"-"` // only those that hold leases
 }
 
 func (h *Handler) overviewPage(r *http.Request) (view, error) {
@@ -27,7 +30,7 @@ func (h *Handler) overviewPage(r *http.Request) (view, error) {
 	samples := h.overview.history()
 	data := overview{
 		Topics: []topic{}, Lanes: append([]outbox.LaneState{}, now.lanes...), Why: now.why,
-		Old: now.old.count, Since: now.at,
+		Old: now.old.count, Since: now.at, Rates: now.rates, DeadWorkers: now.deadWorkers,
 	}
 	if len(samples) > 0 {
 		data.Since = samples[0].at
@@ -78,11 +81,19 @@ func (l layout) Topics() (rows []topicRow) {
 // urgency orders the tones of topics.
 var urgency = map[string]int{"bad": 2, "warn": 1}
 
-// Late returns the topics that are failing, late or slow, the worst first.
+// Late returns the topics that are failing, rejecting, late or slow, the worst first.
 func (o overview) Late() []topic {
 	return slices.DeleteFunc(o.Sorted(), func(t topic) bool {
-		return t.Held || t.Waited() < slowAfter && !t.Unserved
+		return t.Held || t.Waited() < slowAfter && t.Tone() != "bad"
 	})
+}
+
+// Stranded counts the messages that wait for the leases of dead workers.
+func (o overview) Stranded() (n int64) {
+	for _, w := range o.DeadWorkers {
+		n += w.Leases
+	}
+	return n
 }
 
 // Dead counts the dead messages of all topics.

@@ -118,9 +118,11 @@ func (h *Handler) withRecipient(
 func named(r outbox.Record, text string) bool {
 	id, _ := strconv.ParseInt(text, 10, 64)
 	hyphens := strings.NewReplacer("-", "")
+	matches := func(key *string) bool { // a routed copy has the key, "#" and a hash
+		return key != nil && (*key == text || strings.HasPrefix(*key, text+"#"))
+	}
 	return id == r.ID || strings.EqualFold(hyphens.Replace(text), hyphens.Replace(r.MessageID)) ||
-		r.IdempotencyKey != nil && *r.IdempotencyKey == text ||
-		r.OrderingKey != nil && *r.OrderingKey == text
+		matches(r.IdempotencyKey) || matches(r.OrderingKey)
 }
 
 // mayReveal reports whether the user may see the private data of a record.

@@ -17,11 +17,14 @@ func TestSearch(t *testing.T) {
 		Topic: "email", IdempotencyKey: "invoice:42", OrderingKey: "customer 7", Recipient: "ana@example.com",
 	})
 	enqueue(t, db, 3, outbox.Message{Topic: "email"})
+	enqueue(t, db, 1, outbox.Message{
+		Topic: "sms", IdempotencyKey: "routed#0971480afc7cb06b", OrderingKey: "copy#0971480afc7cb06b",
+	})
 	record, err := outbox.Get(db, id, outbox.GetOptions{})
 	require.NoError(t, err)
 	for text, want := range map[string]int{
 		itoa(id): 1, " " + record.MessageID + " ": 1, "invoice:42": 1, "customer 7": 1,
-		"ana@example.com": 0, "invoice": 0,
+		"ana@example.com": 0, "invoice": 0, "routed": 1, "copy": 1,
 	} {
 		w := request(h, http.MethodPost, "/search", url.Values{"text": {text}}, "Accept", "application/json")
 		require.Equal(t, http.StatusOK, w.Code, w.Body)

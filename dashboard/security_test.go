@@ -44,7 +44,7 @@ func posts(h *Handler, id int64) map[string]url.Values {
 	return found
 }
 
-func TestC211_AuthorizeDecidesAboutEveryRequest(t *testing.T) {
+func TestAuthorizeDecidesAboutEveryRequest(t *testing.T) {
 	refuse := false
 	h, db := open(t, Options{
 		Authorize: func(*http.Request, Action) error {
@@ -97,7 +97,7 @@ func TestReadOnlyAllowsNoChange(t *testing.T) {
 	}
 }
 
-func TestC212_OtherSitesCannotChangeAnything(t *testing.T) {
+func TestOtherSitesCannotChangeAnything(t *testing.T) {
 	h, db := open(t, Options{TrustedOrigins: []string{"https://admin.example.com"}})
 	id := seed(t, db, "email")
 	for name, c := range map[string]struct {
@@ -168,7 +168,7 @@ func TestHeaders(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, request(h, http.MethodGet, "/assets/live.js", nil).Code)
 }
 
-func TestC213_PrivateDataIsHidden(t *testing.T) {
+func TestPrivateDataIsHidden(t *testing.T) {
 	var log bytes.Buffer
 	allowed := false
 	h, db := open(t, Options{
@@ -203,7 +203,7 @@ func TestC213_PrivateDataIsHidden(t *testing.T) {
 
 // A user with all rights on one topic sees and changes nothing of another topic, whatever else the
 // query or the form contains.
-func TestC218_RightsOnOneTopicStayThere(t *testing.T) {
+func TestRightsOnOneTopicStayThere(t *testing.T) {
 	h, db := open(t, Options{
 		Authorize: func(_ *http.Request, a Action) error {
 			if a.Topic != "email" {

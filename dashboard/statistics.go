@@ -37,8 +37,11 @@ type snapshot struct {
 	lanes   []outbox.LaneState
 	rates   []outbox.TenantRate
 	minutes []outbox.MinuteStats // of the last hour
+	outages map[string]bool      // by topic
 	why     string               // why the oldest message waits, if it is late
 	err     error
+
+	deadWorkers []outbox.Worker // only those that hold leases
 
 	// These take longer, and are kept for longer.
 	dead deadStats

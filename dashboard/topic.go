@@ -4,40 +4,26 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// Times that the oldest message of a topic has waited from which the topic is shown as slow or
-// late. The alerts OutboxLate and OutboxFailing of oteloutbox have the same limits.
-const (
-	slowAfter    = time.Minute
-	lateAfter    = 5 * time.Minute
-	failingAfter = 15 * time.Minute // if the provider accepts most of the messages
-)
+// slowAfter is how long the oldest message of a topic has waited when the topic is shown as slow.
+const slowAfter = time.Minute
 
 // topic is a topic on a page. Its JSON is that of the statistics.
 type topic struct {
 	outbox.TopicStats
 
-	works    bool // its provider has lately accepted most messages
+	Outage   bool // its provider seems to be down
 	Age      ageChart
 	Attempts attemptChart
 }
 
-// recently is the time for which the results of a provider tell whether it works.
-const recently = 5 * time.Minute
-
 // newTopic returns a topic with its charts.
 func newTopic(t outbox.TopicStats, now snapshot, samples []sample) topic {
-	var sent, failed int64
-	for _, m := range now.minutes {
-		if m.Topic == t.Topic && now.at.Sub(m.Minute) < recently {
-			sent += m.Sent
-			failed += m.Failed
-		}
-	}
 	return topic{
-		TopicStats: t, works: sent > failed, Age: newAgeChart(samples, t.Topic, now.at),
+		TopicStats: t, Outage: now.outages[t.Topic], Age: newAgeChart(samples, t.Topic, now.at),
 		Attempts: newAttemptChart(now.minutes, t.Topic, now.at),
 	}
 }
@@ -68,12 +54,11 @@ func (t topic) Dead() int64 { return t.Rejected + t.Failed }
 
 // Tone returns the CSS class of the topic.
 func (t topic) Tone() string {
-	late := t.OldestDue >= lateAfter || t.OldestFailing >= failingAfter ||
-		t.OldestFailing >= lateAfter && !t.works
+	late := t.Outage || health.Late(t.TopicStats)
 	switch {
-	case t.Unserved, late && !paused(t.TopicStats):
+	case t.Unserved, t.Rejecting, late && !health.Excused(t.TopicStats):
 		return "bad"
-	case t.Held, t.Waited() >= slowAfter:
+	case t.Held, t.BlockedKeys > 0, t.Waited() >= slowAfter:
 		return "warn"
 	}
 	return "good"
@@ -86,9 +71,15 @@ func (t topic) State() string {
 		return reasonText(t.HeldReason)
 	case t.Unserved:
 		return "No processor"
+	case t.Outage:
+		return "Failing"
+	case t.Rejecting:
+		return "Rejected or expired"
 	case t.Fails():
 		return "Failing"
-	case t.OldestDue >= lateAfter:
+	case t.BlockedKeys > 0:
+		return "Blocked"
+	case health.Late(t.TopicStats):
 		return "Late"
 	case t.OldestDue >= slowAfter:
 		return "Slow"

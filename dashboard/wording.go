@@ -36,6 +36,8 @@ func (t actionText) what(n int64, more bool) string {
 	switch {
 	case n == 1 && !more:
 		messages = "1 message"
+	case n == 0 && more:
+		messages = "all matching messages"
 	case more:
 		messages = "more than " + count(n) + " messages"
 	case n > 0:
@@ -43,6 +45,9 @@ func (t actionText) what(n int64, more bool) string {
 	}
 	return t.before + " " + messages + t.after
 }
+
+// Rest names the action on the messages that an interrupted operation has left.
+func (t actionText) Rest() string { return t.before + " the rest" + t.after }
 
 // effects describes what the action does to n messages.
 func (t actionText) effects(n int64) string {
@@ -78,7 +83,7 @@ var texts = map[Verb]actionText{
 	},
 	Cancel: {
 		Name: "Cancel", before: "Cancel", does: "Cancels it", doesMany: "Cancels them",
-		effect:     " permanently. Messages that are in flight are not affected.",
+		effect:     " permanently. Messages that are in flight may still be sent.",
 		done:       "been cancelled",
 		Impossible: "Only pending messages can be cancelled.",
 	},

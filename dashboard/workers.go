@@ -2,18 +2,21 @@ package dashboard
 
 import (
 	"net/http"
-	"slices"
 
 	"github.com/gorm-outbox/outbox"
 )
 
 // workerList is the page of all processors.
 type workerList struct {
-	Workers []worker `json:"workers"`
+	Workers   []worker `json:"workers"`
+	Uncounted bool     `json:"-"` // the backlog is too large to count the leases in time
 }
 
 // worker is a processor on a page.
-type worker struct{ outbox.Worker }
+type worker struct {
+	outbox.Worker
+	Releasable bool `json:"-"` // it is dead and still holds leases
+}
 
 // Tone returns the CSS class of the state.
 func (w worker) Tone() string {
@@ -26,14 +29,35 @@ func (w worker) Tone() string {
 	return "calm"
 }
 
-// Releasable reports whether the worker is dead and still holds leases.
-func (w worker) Releasable() bool { return w.State == outbox.WorkerDead && w.Leases > 0 }
+// releasable reports whether an owner is dead. Its processors share their leases, so none of them
+// may be running, or be a job that is at work.
+func releasable(all []outbox.Worker, owner string) bool {
+	dead := false
+	for _, w := range all {
+		switch {
+		case w.Owner != owner:
+		case w.State == outbox.WorkerRunning, w.State == outbox.WorkerScheduled && w.Leases > 0:
+			return false
+		case w.State == outbox.WorkerDead:
+			dead = true
+		}
+	}
+	return dead
+}
+
+// holdsUp reports whether w is dead and keeps messages waiting with its leases.
+func holdsUp(all []outbox.Worker, w outbox.Worker) bool {
+	return w.State == outbox.WorkerDead && w.Leases > 0 && releasable(all, w.Owner)
+}
 
 func (h *Handler) workersPage(r *http.Request) (view, error) {
 	all, err := h.options.Plugin.Workers(h.db.WithContext(r.Context()))
-	data := workerList{[]worker{}}
+	data := workerList{Workers: []worker{}}
+	if err != nil && r.Context().Err() != nil && len(all) > 0 && !wantsJSON(r) {
+		data.Uncounted, err = true, nil
+	}
 	for _, w := range all {
-		data.Workers = append(data.Workers, worker{w})
+		data.Workers = append(data.Workers, worker{w, holdsUp(all, w)})
 	}
 	// The page does not refresh itself, because counting the leases reads the whole backlog.
 	return view{Template: "workers", Title: "Workers", Data: data}, err
@@ -52,12 +76,7 @@ func (h *Handler) release(r *http.Request) (string, any, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	is := func(state outbox.WorkerState) bool {
-		return slices.ContainsFunc(all, func(w outbox.Worker) bool {
-			return w.Owner == owner && w.State == state
-		})
-	}
-	if !is(outbox.WorkerDead) || is(outbox.WorkerRunning) {
+	if !releasable(all, owner) {
 		return "", nil, refusal{http.StatusConflict, "Nothing was changed: the worker is not dead."}
 	}
 	n, err := h.options.Plugin.ReleaseLeases(db, owner)

@@ -24,10 +24,23 @@ func TestTheOnlyProcessorIsDead(t *testing.T) {
 	require.Equal(t, http.StatusConflict, request(h, http.MethodPost, "/release", release).Code)
 
 	require.NoError(t, db.Exec("UPDATE outbox_workers SET mode = 'running', seen_at = ?, alive_until = ?", then, then).Error)
+	require.Contains(t, pageText(get(t, h, "/")), "1 dead worker holds the lease of 1 message")
 	require.Regexp(t, `web-1email Dead .* 1 Release`, pageText(get(t, h, "/workers")))
 	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/release", release).Code)
 	require.Regexp(t, `No processor has served email since 1 Jan 2020`, pageText(get(t, h, "/")))
 	require.Contains(t, pageText(get(t, h, "/operations")), "release")
+}
+
+func TestAKilledJobCanBeReleased(t *testing.T) {
+	h, db := open(t, Options{})
+	deliver(t, db, "email", "job-1", nil)
+	enqueue(t, db, 2, outbox.Message{Topic: "email"})
+	require.NoError(t, db.Exec("UPDATE outbox SET status = 'processing', lease_owner = 'job-1', "+
+		"leased_until = '2200-01-01 00:00:00.000+00:00'").Error)
+	require.NoError(t, db.Exec("UPDATE outbox_workers SET seen_at = '2020-01-01 22:51:00.000+00:00'").Error)
+	require.Regexp(t, `job-1email Dead .* 2 Release`, pageText(get(t, h, "/workers")))
+	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/release", url.Values{"owner": {"job-1"}}).Code)
+	require.NotContains(t, pageText(get(t, h, "/")), "dead worker")
 }
 
 func TestDeletingAPersonCoversAllMessages(t *testing.T) {
@@ -68,6 +81,7 @@ func TestBouncesAreVisible(t *testing.T) {
 	require.NoError(t, db.Exec("UPDATE outbox SET report_status = 'bounced' WHERE id = 2").Error)
 	require.Contains(t, pageText(get(t, h, "/")), "1 bounced in the last hour")
 	require.Contains(t, pageText(get(t, h, "/messages")), "Bounced")
+	require.Contains(t, pageText(get(t, h, "/messages/2")), "Bounced Record 2")
 	require.Len(t, getJSON(t, h, "/messages?report=bounced")["records"], 1)
 }
 
@@ -132,5 +146,32 @@ func TestOnlyATypedMoreLiftsTheCount(t *testing.T) {
 		form.Set("typed", step.typed)
 		request(h, http.MethodPost, "/cancel", form)
 		require.Equal(t, step.pending, statuses(t, db)["pending"], "%+v", step)
+	}
+}
+
+func TestAFalseSwitchIsNotTakenForTrue(t *testing.T) {
+	h, _ := open(t, Options{})
+	for _, name := range []string{"blocking", "no_code"} {
+		for value, code := range map[string]int{"1": 200, "true": 200, "0": 400, "false": 400, "no": 400} {
+			require.Equal(t, code, request(h, http.MethodGet, "/redrive?"+name+"="+value, nil).Code, value)
+		}
+	}
+}
+
+func TestTheButtonsForTheRestAreSentences(t *testing.T) {
+	require.Equal(t, "Delete the content of the rest", texts[redact].Rest())
+	require.Equal(t, "Send the rest again", texts[sendAgain].Rest())
+}
+
+func TestAnUnfinishedSearchDoesNotSayThatNothingExists(t *testing.T) {
+	h, _ := open(t, Options{})
+	partial := messages{First: true, Partial: true, Next: "7", Since: time.Now(), Query: url.Values{"type": {"a"}}}
+	for _, v := range []view{
+		searchView(searched{messages: partial, Text: "a", Done: true}), {Template: "messages", Data: partial},
+	} {
+		show := h.page(func(*http.Request) (view, error) { return v, nil })
+		text := request(show, http.MethodGet, "/messages", nil).Body.String()
+		require.Contains(t, text, "<h2>Nothing since")
+		require.NotContains(t, text, "No message")
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"github.com/gorm-outbox/outbox/policy"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
@@ -28,12 +30,13 @@ const queryTimeout = 5 * time.Second
 // values, so aggregate with max, not sum.
 //
 // The values come from [outbox.Backlog], which is called at collection time, at most once per
-// Interval. The metrics are absent while the database is unavailable.
+// Interval, and scans the dead messages. While the database is unavailable, outbox.backlog.up is 0
+// and the other metrics are absent.
 func (t *Telemetry) Backlog(db *gorm.DB) error {
 	if db == nil || db.Config == nil {
 		return fmt.Errorf("oteloutbox: %w: the handle is nil", outbox.ErrNotInstalled)
 	}
-	var b backlog
+	b := backlog{known: map[place]struct{}{}}
 	for _, installed := range db.Plugins {
 		if p, ok := installed.(outbox.Plugin); ok && p.Instrument == outbox.Instrument(t) {
 			b.outboxes = append(b.outboxes, p)
@@ -54,54 +57,75 @@ func (t *Telemetry) Backlog(db *gorm.DB) error {
 
 // backlog observes the outboxes of one database.
 type backlog struct {
-	telemetry  *Telemetry
-	db         *gorm.DB
-	outboxes   []outbox.Plugin
-	messages   metric.Int64ObservableUpDownCounter
-	age        metric.Float64ObservableGauge
-	failing    metric.Int64ObservableGauge
-	failingFor metric.Float64ObservableGauge
-	blocked    metric.Int64ObservableGauge
-	unserved   metric.Int64ObservableGauge
-	held       metric.Int64ObservableGauge
-	tenants    metric.Int64ObservableGauge
+	telemetry *Telemetry
+	db        *gorm.DB
+	outboxes  []outbox.Plugin
+
+	up       metric.Int64ObservableGauge
+	messages metric.Int64ObservableUpDownCounter
+	attempts metric.Int64ObservableGauge
+	held     metric.Int64ObservableGauge
+	ages     []metric.Float64ObservableGauge // in the order of ageGauges
+	counts   []metric.Int64ObservableGauge   // in the order of countGauges
 
 	mu      sync.Mutex
-	asked   time.Time                   // time of the last query
-	answers map[place]outbox.TopicStats // of the last query; without outboxes that failed
-	seen    map[place]struct{}          // topics to report even when they are empty
+	queried time.Time          // time of the last query
+	last    snapshot           // its result
+	known   map[place]struct{} // topics to report even when they are empty
 }
 
 // place is a topic of a table, as in the metric attributes.
 type place struct{ table, topic string }
 
+// snapshot is the state of all outboxes.
+type snapshot struct {
+	up     map[string]bool  // by table: whether its query has succeeded
+	topics map[place]topics // of the tables that are up
+}
+
+// topics are the statistics that are reported under one name. That is more than one only for the
+// topics beyond the limit on names.
+type topics struct {
+	stats        []outbox.TopicStats
+	sent, failed int64 // attempts within recently
+	outage       bool
+}
+
+// recently is the period of outbox.recent.attempts.
+const recently = 15 * time.Minute
+
 func (b *backlog) register() error {
 	meter := b.telemetry.meter
-	var errs [8]error
-	b.messages, errs[0] = meter.Int64ObservableUpDownCounter("outbox.messages",
+	var all []metric.Observable
+	var errs []error
+	count := func(name, unit, description string) metric.Int64ObservableGauge {
+		g, err := meter.Int64ObservableGauge(
+			name, metric.WithUnit(unit), metric.WithDescription(description))
+		all = append(all, g)
+		errs = append(errs, err)
+		return g
+	}
+	b.up = count("outbox.backlog.up", "", "1 if the backlog could be read, 0 otherwise.")
+	b.held = count("outbox.topic.held", "", "1 while a topic is held for this reason, 0 otherwise.")
+	b.attempts = count("outbox.recent.attempts", "{attempt}",
+		"Attempts of all processors in the last 15 minutes.")
+	for _, g := range countGauges {
+		b.counts = append(b.counts, count(g.name, g.unit, g.description))
+	}
+	for _, g := range ageGauges {
+		age, err := meter.Float64ObservableGauge(
+			g.name, metric.WithUnit(g.unit), metric.WithDescription(g.description))
+		b.ages = append(b.ages, age)
+		all = append(all, age)
+		errs = append(errs, err)
+	}
+	var err error
+	b.messages, err = meter.Int64ObservableUpDownCounter("outbox.messages",
 		metric.WithUnit("{message}"), metric.WithDescription("Messages in the table by state."))
-	b.age, errs[1] = meter.Float64ObservableGauge("outbox.oldest_due.age",
-		metric.WithUnit("s"), metric.WithDescription("How long the oldest message has been due."))
-	b.held, errs[2] = meter.Int64ObservableGauge("outbox.topic.held",
-		metric.WithDescription("1 while a topic is held for this reason, 0 otherwise."))
-	b.tenants, errs[3] = meter.Int64ObservableGauge("outbox.tenants.held",
-		metric.WithUnit("{tenant}"), metric.WithDescription("Held tenants in a topic."))
-	b.failing, errs[4] = meter.Int64ObservableGauge("outbox.failing.messages",
-		metric.WithUnit("{message}"),
-		metric.WithDescription("Unfinished messages with at least one failed attempt."))
-	b.failingFor, errs[5] = meter.Float64ObservableGauge("outbox.oldest_failing.age",
-		metric.WithUnit("s"),
-		metric.WithDescription("Time since the oldest failing message first became due."))
-	b.blocked, errs[6] = meter.Int64ObservableGauge("outbox.keys.blocked",
-		metric.WithUnit("{key}"),
-		metric.WithDescription("Ordering keys blocked by a dead message."))
-	b.unserved, errs[7] = meter.Int64ObservableGauge("outbox.topic.unserved",
-		metric.WithDescription("1 while messages are waiting and no processor serves their topic."))
-	if err := errors.Join(errs[:]...); err != nil {
+	if err := errors.Join(append(errs, err)...); err != nil {
 		return err
 	}
-	_, err := meter.RegisterCallback(b.observe, b.messages, b.age, b.held, b.tenants, b.failing,
-		b.failingFor, b.blocked, b.unserved)
+	_, err = meter.RegisterCallback(b.observe, append(all, b.messages)...)
 	return err
 }
 
@@ -110,104 +134,98 @@ func (b *backlog) register() error {
 func (b *backlog) observe(ctx context.Context, o metric.Observer) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.asked.IsZero() || time.Since(b.asked) >= b.telemetry.opts.Interval {
-		answers, err := b.query(ctx)
-		if err != nil {
-			otel.Handle(err)
-		}
-		b.answers, b.asked = answers, time.Now()
+	if b.queried.IsZero() || time.Since(b.queried) >= b.telemetry.opts.Interval {
+		b.last = b.query(ctx)
+		b.queried = time.Now()
 	}
-	for at, s := range b.answers {
-		topic := semconv.MessagingDestinationName(at.topic)
-		own := metric.WithAttributes(tableKey.String(at.table), topic)
-		o.ObserveFloat64(b.age, s.OldestDue.Seconds(), own)
-		o.ObserveInt64(b.failing, s.Failing, own)
-		o.ObserveFloat64(b.failingFor, s.OldestFailing.Seconds(), own)
-		o.ObserveInt64(b.blocked, s.BlockedKeys, own)
-		o.ObserveInt64(b.tenants, s.HeldTenants, own)
-		b.observeHold(o, s, own)
-		var unserved int64
-		if s.Unserved {
-			unserved = 1
-		}
-		o.ObserveInt64(b.unserved, unserved, own)
-		for state, n := range map[string]int64{
-			"due": s.Due, "scheduled": s.Scheduled, "processing": s.Processing,
-			"lease_expired": s.LeaseExpired, "rejected": s.Rejected, "failed": s.Failed,
-			"blocked": s.Blocked,
-		} {
-			o.ObserveInt64(b.messages, n, own, metric.WithAttributes(stateKey.String(state)))
-		}
+	for table, up := range b.last.up {
+		o.ObserveInt64(b.up, oneIf(up), metric.WithAttributes(tableKey.String(table)))
+	}
+	for at, t := range b.last.topics {
+		b.observeTopic(o, t, metric.WithAttributes(
+			tableKey.String(at.table), semconv.MessagingDestinationName(at.topic)))
 	}
 	return nil
 }
 
-// observeHold reports 0 or 1 for every reason, so that an alert ends when the hold ends.
-func (b *backlog) observeHold(o metric.Observer, s outbox.TopicStats, own metric.ObserveOption) {
+func (b *backlog) observeTopic(o metric.Observer, t topics, own metric.ObserveOption) {
+	for i, g := range ageGauges {
+		o.ObserveFloat64(b.ages[i], g.value(t).Seconds(), own)
+	}
+	for i, g := range countGauges {
+		o.ObserveInt64(b.counts[i], g.value(t), own)
+	}
+	for state, count := range states {
+		o.ObserveInt64(b.messages, count(t), own, metric.WithAttributes(stateKey.String(state)))
+	}
+	o.ObserveInt64(b.attempts, t.sent, own, metric.WithAttributes(outcomeKey.String("sent")))
+	o.ObserveInt64(b.attempts, t.failed, own, metric.WithAttributes(outcomeKey.String("failed")))
+	// Every reason is reported, so that an alert ends when the hold ends.
 	for _, reason := range []policy.HoldReason{
 		policy.HoldPaused, policy.HoldRateLimited, policy.HoldBreakerOpen,
 		"refused", // set by workers of earlier versions
 	} {
-		var held int64
-		if s.Held && s.HeldReason == reason {
-			held = 1
-		}
-		o.ObserveInt64(b.held, held, own, metric.WithAttributes(holdKey.String(string(reason))))
+		held := anyIs(func(s outbox.TopicStats) bool { return s.Held && s.HeldReason == reason })
+		o.ObserveInt64(b.held, held(t), own, metric.WithAttributes(holdKey.String(string(reason))))
 	}
 }
 
-// query returns the statistics of all outboxes. It includes empty topics if this process delivers
-// them or if they had messages before, so that their time series continue.
-func (b *backlog) query(ctx context.Context) (map[place]outbox.TopicStats, error) {
+// query reads the statistics of all outboxes.
+func (b *backlog) query(ctx context.Context) snapshot {
 	ctx, cancel := context.WithTimeout(Quiet(ctx), queryTimeout)
 	defer cancel()
-	answers := map[place]outbox.TopicStats{}
-	var errs []error
+	now := snapshot{up: map[string]bool{}, topics: map[place]topics{}}
 	for _, p := range b.outboxes {
+		table := b.telemetry.label(cmp.Or(p.Table, outbox.DefaultTable))
 		stats, err := p.Backlog(b.db.WithContext(ctx))
+		var outages map[string]bool
+		if err == nil {
+			outages, err = health.Outages(b.db.WithContext(ctx), p, stats)
+		}
+		now.up[table] = err == nil
 		if err != nil {
-			errs = append(errs, err)
+			otel.Handle(err)
 			continue
 		}
-		table := b.telemetry.label(cmp.Or(p.Table, outbox.DefaultTable))
-		for _, topic := range b.telemetry.processors.topics(table) {
-			stats = append(stats, outbox.TopicStats{Topic: topic})
+		minutes, err := p.StatsByMinute(b.db.WithContext(ctx), recently)
+		if err != nil { // the role may lack the privilege
+			otel.Handle(err)
 		}
-		for at := range b.seen {
-			if at.table == table {
-				stats = append(stats, outbox.TopicStats{Topic: at.topic})
-			}
-		}
-		for _, s := range stats {
-			at := place{table, b.telemetry.topics.admit(s.Topic)}
-			answers[at] = sum(answers[at], s)
-		}
+		empty := slices.Concat(p.Topics, b.telemetry.processors.topics(table))
+		b.add(now, table, empty, stats, outages, minutes)
 	}
-	if b.seen == nil {
-		b.seen = map[place]struct{}{}
-	}
-	for at := range answers {
-		b.seen[at] = struct{}{}
-	}
-	return answers, errors.Join(errs...)
+	return now
 }
 
-// sum adds the statistics of topics that are reported under one name.
-func sum(a, b outbox.TopicStats) outbox.TopicStats {
-	a.Due += b.Due
-	a.Scheduled += b.Scheduled
-	a.Processing += b.Processing
-	a.LeaseExpired += b.LeaseExpired
-	a.Rejected += b.Rejected
-	a.Failed += b.Failed
-	a.Blocked += b.Blocked
-	a.BlockedKeys += b.BlockedKeys
-	a.Failing += b.Failing
-	a.OldestDue = max(a.OldestDue, b.OldestDue)
-	a.OldestFailing = max(a.OldestFailing, b.OldestFailing)
-	a.HeldTenants += b.HeldTenants
-	if b.Held {
-		a.Held, a.HeldReason = true, b.HeldReason
+// add adds the topics of a table to a snapshot. A topic that has been reported once stays, so that
+// its time series continue.
+func (b *backlog) add(
+	now snapshot, table string, empty []string, stats []outbox.TopicStats,
+	outages map[string]bool, minutes []outbox.MinuteStats,
+) {
+	placeOf := func(topic string) place {
+		at := place{table, b.telemetry.topics.admit(topic)}
+		b.known[at] = struct{}{}
+		return at
 	}
-	return a
+	for _, s := range stats {
+		t := now.topics[placeOf(s.Topic)]
+		t.stats = append(t.stats, s)
+		t.outage = t.outage || outages[s.Topic]
+		now.topics[placeOf(s.Topic)] = t
+	}
+	for _, m := range minutes {
+		t := now.topics[placeOf(m.Topic)]
+		t.sent += m.Sent
+		t.failed += m.Failed
+		now.topics[placeOf(m.Topic)] = t
+	}
+	for _, topic := range empty {
+		placeOf(topic)
+	}
+	for at := range b.known {
+		if _, found := now.topics[at]; !found && at.table == table {
+			now.topics[at] = topics{}
+		}
+	}
 }

@@ -91,6 +91,9 @@ func (m *metrics) set(l labels) metric.MeasurementOption {
 	if l.operation != "" {
 		attrs = append(attrs, system, semconv.MessagingOperationName(l.operation))
 	}
+	if l.operation == enqueueName {
+		attrs = append(attrs, semconv.MessagingOperationTypeSend)
+	}
 	for _, a := range []attribute.KeyValue{
 		semconv.MessagingDestinationName(l.topic), statusKey.String(l.status),
 		semconv.ErrorTypeKey.String(l.failure),

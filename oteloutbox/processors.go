@@ -19,6 +19,7 @@ type processors struct {
 	claimed     metric.Int64ObservableCounter
 	records     metric.Int64ObservableCounter
 	errors      metric.Int64ObservableCounter
+	deadLetters metric.Int64ObservableCounter
 	concurrency metric.Int64ObservableUpDownCounter
 	running     metric.Int64ObservableUpDownCounter
 }
@@ -101,7 +102,7 @@ func (p *processors) topics(name string) (topics []string) {
 }
 
 func (p *processors) register(meter metric.Meter) error {
-	var errs [5]error
+	var errs [6]error
 	p.running, errs[4] = meter.Int64ObservableUpDownCounter("outbox.processor.in_flight",
 		metric.WithUnit("{message}"), metric.WithDescription("Messages in flight."))
 	p.claimed, errs[0] = meter.Int64ObservableCounter("outbox.processor.claimed",
@@ -111,6 +112,8 @@ func (p *processors) register(meter metric.Meter) error {
 	p.errors, errs[2] = meter.Int64ObservableCounter("outbox.processor.errors",
 		metric.WithUnit("{error}"), metric.WithDescription(
 			"Failed claims, and outcomes that could not be written in time."))
+	p.deadLetters, errs[5] = meter.Int64ObservableCounter("outbox.processor.dead_letter_errors",
+		metric.WithUnit("{error}"), metric.WithDescription("Failed calls of DeadLetter functions."))
 	p.concurrency, errs[3] = meter.Int64ObservableUpDownCounter("outbox.processor.concurrency",
 		metric.WithUnit("{message}"),
 		metric.WithDescription("Maximum number of messages in flight."))
@@ -118,7 +121,7 @@ func (p *processors) register(meter metric.Meter) error {
 		return err
 	}
 	_, err := meter.RegisterCallback(
-		p.observe, p.claimed, p.records, p.errors, p.concurrency, p.running,
+		p.observe, p.claimed, p.records, p.errors, p.deadLetters, p.concurrency, p.running,
 	)
 	return err
 }
@@ -127,12 +130,13 @@ func (p *processors) observe(_ context.Context, o metric.Observer) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name, in := range p.tables {
-		var claimed, failures int
+		var claimed, failures, deadLetterErrors int
 		outcomes := map[string]int{}
 		for _, totals := range in.totals {
 			s := totals()
 			claimed += s.Claimed
 			failures += s.Errors
+			deadLetterErrors += s.DeadLetterErrors
 			for outcome, n := range map[string]int{
 				"sent": s.Sent, "retried": s.Retried, "failed": s.Failed, "rejected": s.Rejected,
 				"expired": s.Expired, "lost": s.Lost, "released": s.Released,
@@ -144,6 +148,7 @@ func (p *processors) observe(_ context.Context, o metric.Observer) error {
 		own := tableKey.String(name)
 		o.ObserveInt64(p.claimed, int64(claimed), metric.WithAttributes(own))
 		o.ObserveInt64(p.errors, int64(failures), metric.WithAttributes(own))
+		o.ObserveInt64(p.deadLetters, int64(deadLetterErrors), metric.WithAttributes(own))
 		o.ObserveInt64(p.concurrency, int64(in.concurrency), metric.WithAttributes(own))
 		o.ObserveInt64(p.running, in.inFlight.Load(), metric.WithAttributes(own))
 		for outcome, n := range outcomes {

@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/pgwake
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261226105858-87b0f5abf7bb
+	github.com/gorm-outbox/outbox v0.0.0-20261227003922-5d4bb2475867
 	github.com/jackc/pgx/v5 v5.13.0
 	gorm.io/gorm v1.31.2
 )

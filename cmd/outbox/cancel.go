@@ -14,7 +14,12 @@ var cancelCommand = command{
 	does: "cancel pending messages",
 	body: `
 Cancels the pending messages that match all filters, earliest due first. Messages that are in
-flight or finished are not affected.
+flight are cancelled too if their worker hands them back or their lease ends, so a dry run
+counts them.
+
+If some stay in flight or locked for five seconds, the exit code is 4. They can still be sent,
+so run the command again before you resume a paused topic or type. If their worker has
+crashed, first use "outbox release".
 
 Workers can keep running. The command uses short transactions of 1000 records, with delays
 between them. If it is interrupted, completed transactions stay in effect.
@@ -22,7 +27,8 @@ between them. If it is interrupted, completed transactions stay in effect.
 With --blocking, it cancels dead messages that block their ordering keys, which unblocks those
 keys.
 
-If several tenants use the same --key, also set --tenant.
+--key also selects the copies that a route made of the message. If several tenants use the same
+key, also set --tenant.
 
 JSON: {cancelled, dry_run, complete}.`,
 	example: "outbox cancel --tenant acme --key reminder:invoice-17\noutbox cancel --topic email " +
@@ -44,9 +50,14 @@ func (c *call) cancel(ctx context.Context, f outbox.Filter, dryRun bool) error {
 		return err
 	}
 	return c.database(ctx, func(db *gorm.DB) error {
+		if f.IdempotencyKey != "" && f.TenantID == "" && !dryRun {
+			if err := c.requireOneTenant(db, f); err != nil {
+				return err
+			}
+		}
 		n, err := c.change(db, outbox.Operation{Action: "cancel", Filter: f}, dryRun,
 			func(db *gorm.DB, progress func(done int64)) (int64, error) {
-				return c.cancelOrCount(
+				return c.plugin.CancelAll(
 					db, outbox.CancelOptions{Filter: f, DryRun: dryRun, Progress: progress},
 				)
 			})
@@ -55,29 +66,27 @@ func (c *call) cancel(ctx context.Context, f outbox.Filter, dryRun bool) error {
 				`no message was cancelled: no pending message matches; see "outbox explain ID"`,
 			)
 		}
+		if leftRecords(err) {
+			err = fmt.Errorf(`%w; they can still be sent; if "outbox workers" lists a dead worker, `+
+				`first use "outbox release"`, err)
+		}
 		return c.report(tally{done: "cancelled", count: n, dryRun: dryRun, err: err})
 	})
 }
 
-func (c *call) cancelOrCount(db *gorm.DB, o outbox.CancelOptions) (int64, error) {
-	if o.Filter.IdempotencyKey != "" && !o.DryRun {
-		return c.cancelOnce(db, o.Filter)
+// requireOneTenant refuses a filter whose messages belong to several tenants.
+func (c *call) requireOneTenant(db *gorm.DB, f outbox.Filter) error {
+	if f.Statuses == nil && !f.BlocksKey {
+		f.Statuses = []outbox.Status{outbox.StatusPending, outbox.StatusProcessing}
 	}
-	return c.plugin.CancelAll(db, o)
-}
-
-// cancelOnce cancels the messages with an idempotency key in one transaction. It cancels none if
-// the key belongs to several tenants.
-func (c *call) cancelOnce(db *gorm.DB, f outbox.Filter) (n int64, err error) {
-	err = db.Transaction(func(tx *gorm.DB) (err error) {
-		n, err = c.plugin.Cancel(tx, f)
-		if err == nil && f.IdempotencyKey != "" && n > 1 {
-			err = usageError(fmt.Sprintf("the key is used by %d tenants; set --tenant", n))
-		}
-		return err
-	})
-	if err != nil {
-		return 0, err
+	f.Limit = outbox.MaxCopies
+	records, err := c.plugin.List(db, outbox.ListOptions{Filter: f})
+	tenants := map[string]bool{}
+	for _, r := range records {
+		tenants[r.TenantID] = true
 	}
-	return n, nil
+	if len(tenants) > 1 {
+		return usageError(fmt.Sprintf("the key is used by %d tenants; set --tenant", len(tenants)))
+	}
+	return err
 }

@@ -29,6 +29,17 @@ func TestARedriveByASharedIDSkipsSuppressedCopies(t *testing.T) {
 	})
 }
 
+func TestCancelByKeyIncludesRoutedCopies(t *testing.T) {
+	each(t, func(r *rig) {
+		r.enqueue(
+			outbox.Message{Topic: "email", IdempotencyKey: "reminder"},
+			outbox.Message{Topic: "sms", IdempotencyKey: "reminder#0971480afc7cb06b"},
+		)
+		r.ok("cancel", "--key", "reminder")
+		require.Equal(r, map[string]int{"cancelled": 2}, r.statuses())
+	})
+}
+
 // deliver sends the due messages of a topic, and returns their record ids.
 func (r *rig) deliver(topic string) (ids []int64) {
 	r.Helper()
@@ -44,4 +55,33 @@ func (r *rig) deliver(topic string) (ids []int64) {
 	require.NoError(r, err)
 	require.Zero(r, p.ProcessAll(r.Context()).Errors)
 	return ids
+}
+
+func TestCommandsSelectByMessageID(t *testing.T) {
+	each(t, func(r *rig) {
+		ids := r.enqueue(outbox.Message{Topic: "email", MessageID: sharedID}, mails(1)[0])
+		for _, step := range []struct {
+			before  values
+			command string
+			want    string
+		}{
+			{failed(), "failures", "timeout"},
+			{failed(), "redrive", "1 record redriven"},
+			{values{"status": "pending", "dead_at": nil}, "cancel", "1 record cancelled"},
+			{sent(), "send-again", "1 message copied"},
+		} {
+			r.change(step.before, ids...)
+			require.Contains(r, r.ok(step.command, "--message-id", sharedID), step.want)
+		}
+		require.Len(r, decode[[]any](r.T, r.ok("list", "--message-id", sharedID, "--json")), 1)
+		r.exits(exitUsage, "list", "--message-id", "4711")
+	})
+}
+
+func TestReviseOfASentMessageNamesSendAgain(t *testing.T) {
+	each(t, func(r *rig) {
+		r.change(sent(), r.enqueue(mails(1)...)...)
+		got := r.exits(exitNothing, "revise", "--id", "1", "--recipient", "ana@example.com")
+		require.Contains(r, got.stderr, "outbox send-again --id 1 --recipient")
+	})
 }

@@ -9,6 +9,7 @@ import (
 // filterFlags defines the filters that several commands share.
 func (c *call) filterFlags(f *outbox.Filter) {
 	c.ids(&f.IDs, "id", "only these `ID`s, separated by commas; can be repeated")
+	c.messageID(f)
 	c.text(&f.Topic, "topic", "only this `TOPIC`")
 	c.text(&f.Type, "type", "only this `TYPE`")
 	c.text(&f.TenantID, "tenant", "only this `TENANT`")
@@ -23,6 +24,10 @@ func (c *call) filterFlags(f *outbox.Filter) {
 	)
 	c.text(&f.Code, "code", "only if the last error has this `CODE`")
 	c.flags.BoolVar(&f.NoCode, "no-code", false, "only if the last error has no code")
+}
+
+func (c *call) messageID(f *outbox.Filter) {
+	c.text(&f.MessageID, "message-id", "only the records with this message `UUID`")
 }
 
 // checkFilter refuses an empty or contradictory filter, as the library does, but names the flags.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -44,17 +43,20 @@ func (c *call) text(to *string, name, usage string) {
 	})
 }
 
-// ids defines a flag for record ids. They are separated by commas, or come one a line as from psql
-// and spreadsheets, or the flag is repeated. The value "-" reads them from standard input.
+// ids defines a flag for record ids. They are separated by commas, or the flag is repeated. The
+// value "-" reads them from standard input, one per line.
 func (c *call) ids(to *[]int64, name, usage string) {
 	c.changes = to
-	c.flag(name, usage+";\n\t- reads them from standard input", true, func(value string) error {
+	usage += ";\n\t- reads one per line from standard input"
+	c.flag(name, usage, true, func(value string) error {
 		if value == "-" {
 			input, err := readText(os.Stdin)
 			if err != nil {
 				return fmt.Errorf("cannot be read from standard input: %w", err)
 			}
-			value = string(input)
+			if value = string(input); !onePerLine(value) {
+				return errColumns
+			}
 		}
 		ids, err := parseIDs(value)
 		*to = append(*to, ids...)
@@ -62,16 +64,27 @@ func (c *call) ids(to *[]int64, name, usage string) {
 	})
 }
 
-// groupedDigits matches a line such as 1,203 or 1 203, which a spreadsheet writes for one number.
-var groupedDigits = regexp.MustCompile(`(?m)^\W*\d{1,3}([, \x{a0}\x{202f}]\d{3})+\W*$`)
+// errColumns refuses the output of a query or a spreadsheet in which a second column, or the second
+// part of 1,203, would select other records.
+var errColumns = errors.New(
+	"must have one ID per line, without other columns or thousands separators")
+
+func onePerLine(text string) bool {
+	for line := range strings.Lines(strings.ReplaceAll(text, "\r", "\n")) {
+		if len(strings.FieldsFunc(line, betweenIDs)) > 1 {
+			return false
+		}
+	}
+	return true
+}
 
 func betweenIDs(r rune) bool {
 	return unicode.IsSpace(r) || strings.ContainsRune(",;\ufeff", r) // a byte order mark
 }
 
 func parseIDs(value string) ([]int64, error) {
-	if strings.Contains(strings.TrimSpace(value), "\n") && groupedDigits.MatchString(value) {
-		return nil, errors.New("must have one ID per line, without thousands separators")
+	if strings.Contains(strings.TrimSpace(value), "\n") && !onePerLine(value) {
+		return nil, errColumns
 	}
 	texts := strings.FieldsFunc(value, betweenIDs)
 	wrong := errors.New("must be record IDs: whole numbers above 0")

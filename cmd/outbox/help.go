@@ -13,9 +13,9 @@ const exitCodes = `Exit codes:
   1  database error or interrupt; changes made so far are reported and remain
   2  invalid command line; nothing was done
   3  explain: a record does not exist; cancel, revise, pause, operations --stop: nothing
-     was changed
-  4  redact, purge by --id or --recipient: selected messages remain; stats --check: a topic
-     needs attention
+     was changed; release: the worker is alive
+  4  cancel, redrive, redact, purge: selected messages or their copies remain; stats --check:
+     a topic needs attention; migrate --check: the schema is behind
 `
 
 // overview returns the output of "outbox help".

@@ -15,8 +15,8 @@ var pauseCommand = command{
 	does: "pause a topic, or one tenant or type within it, in every process",
 	body: `
 Processors stop within their poll interval. Messages in flight finish normally; the rest keep
-their position, attempts and due time. Without --for or --until, the pause lasts until "outbox
-resume". JSON: the lane, as "outbox lanes" prints it.`,
+their position and attempts. Without --for or --until, the pause lasts until "outbox resume".
+JSON: the lane, as "outbox lanes" prints it.`,
 	example: "outbox pause --topic email --for 30m --note \"ana: provider maintenance\"",
 	setup: func(c *call) func(ctx context.Context) error {
 		var lane outbox.Lane
@@ -86,7 +86,7 @@ func (c *call) pause(ctx context.Context, lane outbox.Lane, o outbox.PauseOption
 		}
 		for _, l := range lanes {
 			if l.Lane == lane {
-				defer c.noteUnknownTopic(db, lane.Topic)
+				defer c.noteUnknownLane(db, lane)
 				return c.print(l, func(w io.Writer) { lanesTable(w, []outbox.LaneState{l}) })
 			}
 		}
@@ -94,21 +94,39 @@ func (c *call) pause(ctx context.Context, lane outbox.Lane, o outbox.PauseOption
 	})
 }
 
-// noteUnknownTopic prints a hint if a topic has no messages, because its name may be mistyped. The
+// noteUnknownLane prints a hint if a lane has no messages, because a name may be mistyped. The
 // change is in effect by then, so an error of the database does not matter.
-func (c *call) noteUnknownTopic(db *gorm.DB, topic string) {
+func (c *call) noteUnknownLane(db *gorm.DB, lane outbox.Lane) {
 	if c.json {
 		return
 	}
 	stats, err := c.plugin.Stats(db)
 	hasMessages := func(s outbox.TopicStats) bool {
-		return s.Topic == topic &&
+		return s.Topic == lane.Topic &&
 			s.Due+s.Scheduled+s.Processing+s.Recent+s.Rejected+s.Failed+s.HeldTenants > 0
 	}
-	if err != nil || slices.ContainsFunc(stats, hasMessages) {
+	if err == nil && !slices.ContainsFunc(stats, hasMessages) {
+		c.note("topic %s has no recent messages; \"outbox stats\" lists the topics",
+			clean(lane.Topic))
 		return
 	}
-	c.note("topic %s has no recent messages; \"outbox stats\" lists the topics", clean(topic))
+	var part string
+	switch {
+	case lane.Type != "":
+		part = "type " + lane.Type
+	case lane.TenantID != "":
+		part = "tenant " + lane.TenantID
+	default:
+		return
+	}
+	n, err := c.plugin.Count(db, outbox.Filter{
+		Topic: lane.Topic, TenantID: lane.TenantID, Type: lane.Type, Limit: 1,
+		Statuses: []outbox.Status{outbox.StatusPending, outbox.StatusProcessing},
+	})
+	if err == nil && n == 0 {
+		c.note("%s has no waiting messages in topic %s; check its spelling with \"outbox list\"",
+			clean(part), clean(lane.Topic))
+	}
 }
 
 func (c *call) resume(ctx context.Context, lane outbox.Lane) error {
@@ -144,7 +162,10 @@ func (c *call) lanes(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		lanes = append([]outbox.LaneState{}, lanes...) // JSON has an array, also without any
+		lanes = append([]outbox.LaneState{}, lanes...)      // JSON has an array, also without any
+		if rates, _ := c.plugin.Rates(db); len(rates) > 0 { // nothing depends on the hint
+			defer c.note(`rate limits also delay the messages of some tenants; see "outbox rate"`)
+		}
 		return c.print(lanes, func(w io.Writer) { lanesTable(w, lanes) })
 	})
 }

@@ -64,6 +64,18 @@ func TestPauseHintsAtATopicWithoutMessages(t *testing.T) {
 	})
 }
 
+func TestPauseHintsAtATypeOrTenantWithoutMessages(t *testing.T) {
+	each(t, func(r *rig) {
+		r.enqueue(outbox.Message{Topic: "email", Type: "newsletter", TenantID: "acme"})
+		hint := func(args ...string) string { return r.exits(exitOK, append(args, "--topic", "email")...).stderr }
+		require.Empty(r, hint("pause", "--type", "newsletter"))
+		require.Empty(r, hint("pause", "--tenant", "acme"))
+		require.Contains(r, hint("pause", "--type", "newsleter"), "type newsleter has no waiting messages")
+		require.Contains(r, hint("pause", "--tenant", "acne"), "tenant acne has no waiting messages")
+		require.Contains(r, hint("rate", "--tenant", "acne", "--per-second", "1"), "tenant acne has no")
+	})
+}
+
 func TestLanesUsage(t *testing.T) {
 	for _, args := range [][]string{
 		{"pause"}, {"pause", "--topic", ""}, {"pause", "--tenant", "acme"}, {"resume"}, {"lanes", "--topic", "email"},

@@ -147,7 +147,7 @@ func exitCode(err error) int {
 		return exitUsage
 	case errors.As(err, new(nothingError)):
 		return exitNothing
-	case errors.As(err, new(remainsError)):
+	case errors.As(err, new(remainsError)), leftRecords(err):
 		return exitRemains
 	default:
 		return exitFailed
@@ -169,3 +169,10 @@ func (e nothingError) Error() string { return string(e) }
 type remainsError string
 
 func (e remainsError) Error() string { return string(e) }
+
+// leftRecords reports whether a bulk function has done all it could, and left records that were
+// locked or in flight. Its count is exact.
+func leftRecords(err error) bool {
+	var left interface{ Remaining() int }
+	return errors.As(err, &left)
+}

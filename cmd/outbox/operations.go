@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os/user"
+	"strconv"
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
@@ -19,8 +20,9 @@ var operationsCommand = command{
 	body: `
 Lists the operations run by this command and the dashboard on any machine, newest first. STATE
 is running, finished, stopped, failed, or lost if the process crashed. Changes made before an
-operation stops remain in effect. With --stop, a running operation stops after its current
-chunk. --json shows the whole filter.
+operation stops remain in effect. DONE is exact if the operation has finished or was stopped.
+Otherwise it is a lower bound, marked with +. With --stop, a running operation stops after its
+current chunk. --json shows the whole filter.
 
 JSON: an array of {id, action, actor, filter, note, count, rate, done, state, began, ended},
 or with --stop {stopped}.`,
@@ -56,7 +58,11 @@ func (c *call) operations(ctx context.Context, limit int) error {
 				if o.Rate > 0 {
 					note = strings.TrimSpace(fmt.Sprintf("%g/s %s", o.Rate, note))
 				}
-				row(w, o.ID, o.Action, o.Actor, o.State, o.Done, stamp(&o.Began), stamp(o.Ended),
+				done := strconv.FormatInt(o.Done, 10)
+				if o.State != outbox.OperationFinished && o.State != outbox.OperationStopped {
+					done += "+"
+				}
+				row(w, o.ID, o.Action, o.Actor, o.State, done, stamp(&o.Began), stamp(o.Ended),
 					o.Filter.Topic, o.Filter.TenantID, o.Filter.Type, note)
 			}
 		})
@@ -77,6 +83,10 @@ func (c *call) stopOperation(ctx context.Context, id int64) error {
 		})
 	})
 }
+
+// errStopped means that an operation was stopped between two chunks, so its count is exact. After a
+// signal, the command prints "interrupted" instead.
+var errStopped = errors.New("another operator stopped it")
 
 // change does work on many messages, with its progress on stderr. Unless it is a dry run, it is
 // recorded, so that the dashboard and other operators see it and can stop it.
@@ -104,8 +114,8 @@ func (c *call) change(
 				progress(done)
 			})
 		})
-	if o.State == outbox.OperationStopped && db.Statement.Context.Err() == nil {
-		err = errors.New("another operator stopped it")
+	if o.State == outbox.OperationStopped && !leftRecords(err) {
+		err = errStopped
 	}
 	return o.Done, err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -129,6 +130,7 @@ type tally struct {
 	dryRun bool
 	more   bool              // the count of a dry run has stopped at its limit
 	left   *outbox.Remainder // selected messages that a deletion has left; nil: not counted
+	copies []int64           // those of them that are copies of the selected ones
 	err    error             // why the command stopped early, or found nothing
 }
 
@@ -143,9 +145,12 @@ func (c *call) report(t tally) error {
 	if t.left != nil {
 		v["remaining"] = t.left
 	}
+	if len(t.copies) > 0 {
+		v["copies"] = t.copies
+	}
 	if t.left != nil && t.left.Total() > 0 {
 		v["complete"] = false
-		t.err = remainsError(whyRemaining(*t.left))
+		t.err = remainsError(whyRemaining(*t.left, t.copies))
 	}
 	err := c.print(v, func(w io.Writer) { _, _ = fmt.Fprintln(w, t.sentence(complete)) })
 	if err != nil {
@@ -171,9 +176,11 @@ func (t tally) sentence(complete bool) string {
 		return fmt.Sprintf("%d %s would be %s; nothing was changed", t.count, records, t.done)
 	case t.dryRun:
 		return fmt.Sprintf("%d %s counted before it stopped; nothing was changed", t.count, records)
-	case complete:
+	case complete, leftRecords(t.err):
 		return fmt.Sprintf("%d %s %s", t.count, records, t.done)
-	default:
+	case errors.Is(t.err, errStopped):
 		return fmt.Sprintf("%d %s %s before it stopped", t.count, records, t.done)
+	default: // the database may have committed a chunk whose reply was lost
+		return fmt.Sprintf("at least %d %s %s before it stopped", t.count, records, t.done)
 	}
 }

@@ -14,12 +14,12 @@ var purgeCommand = command{
 	name: "purge",
 	does: "delete old finished records",
 	body: `
-Deletes records by the time they finished or, with --id or --recipient, regardless of age.
-Pending and processing records are never deleted; cancel them first. Deleting a record frees
-its idempotency key, so a repeated request creates a new message.
+Deletes records by the time they finished or, with --id, --message-id or --recipient,
+regardless of age. Pending and processing records are never deleted; cancel them first.
+Deleting a record frees its idempotency key, so a repeated request creates a new message.
 
 The command uses short transactions with pauses between them. If it is interrupted, the
-deleted records stay deleted.
+deleted records stay deleted. The exit code is 4 if it has left records that were locked.
 
 With --consumed, it deletes ConsumeOnce inbox rows instead. Keep them for longer than any
 redelivery can take: a message that arrives after its row is deleted is processed again.
@@ -27,10 +27,11 @@ redelivery can take: a message that arrives after its row is deleted is processe
 A dry run stops at 100,000 records or after five seconds. It then says "at least", and
 complete is false in JSON.
 
-With --id or --recipient and no age, the exit code is 4 if a selected message still has its
-content. Copies made by send-again are not selected by the ID of their original.
+Without an age, the exit code is 4 if a selected message still has its content. --recipient
+selects the same records as for redact. An ID does not select the copies that send-again or a
+route made; they are listed as remaining, and a second run cannot find them.
 
-JSON: {purged, dry_run, complete}, and with --id or --recipient remaining as for redact.`,
+JSON: {purged, dry_run, complete}, and without an age remaining and copies as for redact.`,
 	example: "outbox purge --older-than 30d --status sent\noutbox purge --id 4711",
 	setup: func(c *call) func(ctx context.Context) error {
 		var o outbox.PurgeOptions
@@ -43,6 +44,7 @@ JSON: {purged, dry_run, complete}, and with --id or --recipient remaining as for
 				"expired; default: all five",
 		)
 		c.ids(&o.Filter.IDs, "id", "only these `ID`s, of any age; can be repeated")
+		c.messageID(&o.Filter)
 		c.text(&o.Filter.Recipient, "recipient", "only this `ADDRESS`, of any age, as for redact")
 		c.text(&o.Filter.Topic, "topic", "only this `TOPIC`")
 		c.text(&o.Filter.TenantID, "tenant", "only this `TENANT`")
@@ -66,9 +68,11 @@ JSON: {purged, dry_run, complete}, and with --id or --recipient remaining as for
 
 func (c *call) purge(ctx context.Context, o outbox.PurgeOptions) error {
 	old, before := o.OlderThan != 0, !o.Before.IsZero()
-	anyAge := !old && !before && (o.Filter.IDs != nil || o.Filter.Recipient != "")
+	named := o.Filter.IDs != nil || o.Filter.MessageID != "" || o.Filter.Recipient != ""
+	anyAge := named && !old && !before
 	if old == before && !anyAge {
-		return usageError("set either --older-than or --before, or --id or --recipient")
+		return usageError("set either --older-than or --before, or --id, --message-id or " +
+			"--recipient")
 	}
 	for _, status := range o.Filter.Statuses {
 		if status == outbox.StatusPending || status == outbox.StatusProcessing {
@@ -87,7 +91,7 @@ func (c *call) purge(ctx context.Context, o outbox.PurgeOptions) error {
 			o.OlderThan = 0
 		}
 		if anyAge {
-			return c.reportDeletion(db, o.Filter, c.purgeOld(db, o))
+			return c.erase(db, o.Filter, func() tally { return c.purgeOld(db, o) })
 		}
 		return c.report(c.purgeOld(db, o))
 	})

@@ -81,7 +81,7 @@ func (c *call) setRate(db *gorm.DB, r outbox.TenantRate) error {
 	if r.PerSecond == 0 {
 		c.note("removed")
 	} else {
-		c.noteUnknownTopic(db, r.Topic)
+		c.noteUnknownLane(db, outbox.Lane{Topic: r.Topic, TenantID: r.TenantID})
 	}
 	return nil
 }

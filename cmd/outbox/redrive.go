@@ -22,7 +22,8 @@ Fix the cause first. Use --dry-run to count the messages, and --rate if sending 
 once could overload the provider.
 
 The command uses short transactions. If it is interrupted, the completed ones stay in
-effect. Run it again for the rest.
+effect. Run it again for the rest. The exit code is 4 if messages stay locked for five seconds,
+for example by a dead-letter function.
 
 JSON: {redriven, dry_run, complete}.`,
 	example: "outbox redrive --topic email --category template --dry-run\noutbox redrive --topic " +

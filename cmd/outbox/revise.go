@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 
@@ -102,10 +103,7 @@ func (c *call) revise(ctx context.Context, id int64, r outbox.Revision) error {
 		case err != nil:
 			return err
 		case !revised:
-			err = nothingError(
-				"the message was not changed: it does not exist or is not pending, rejected " +
-					"or failed; see \"outbox explain ID\"",
-			)
+			err = c.whyNotRevised(db, id)
 			return c.report(tally{done: "revised", err: err})
 		}
 		c.begin(db, outbox.Operation{
@@ -114,6 +112,16 @@ func (c *call) revise(ctx context.Context, id int64, r outbox.Revision) error {
 		})
 		return c.report(tally{done: "revised", count: 1})
 	})
+}
+
+func (c *call) whyNotRevised(db *gorm.DB, id int64) error {
+	r, err := c.plugin.Get(db, id, outbox.GetOptions{})
+	if err == nil && r.Status == outbox.StatusSent && r.RedactedAt == nil {
+		return nothingError(fmt.Sprintf("the message was not changed: it was already sent; "+
+			`"outbox send-again --id %d --recipient ADDRESS" sends a copy to another address`, id))
+	}
+	return nothingError("the message was not changed: it does not exist or is not pending, " +
+		`rejected or failed; see "outbox explain ID"`)
 }
 
 // revisedParts names what a revision changes, without the values, which are private.

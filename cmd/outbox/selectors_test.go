@@ -192,14 +192,20 @@ func TestAnIDChangesOneDatabase(t *testing.T) {
 func TestIDsFromStandardInput(t *testing.T) {
 	each(t, func(r *rig) {
 		ids := r.enqueue(mails(3)...)
-		file := filepath.Join(t.TempDir(), "ids")
-		require.NoError(r, os.WriteFile(file, fmt.Appendf(nil, "%d\r\n%d\r\n", ids[0], ids[2]), 0o600))
-		input, err := os.Open(file)
-		require.NoError(r, err)
-		defer input.Close()
 		defer func(stdin *os.File) { os.Stdin = stdin }(os.Stdin)
-		os.Stdin = input
-		r.ok("cancel", "--id", "-")
+		pipe := func(code int, format string) {
+			file := filepath.Join(t.TempDir(), "ids")
+			require.NoError(r, os.WriteFile(file, fmt.Appendf(nil, format, ids[0], ids[2]), 0o600))
+			input, err := os.Open(file)
+			require.NoError(r, err)
+			defer input.Close()
+			os.Stdin = input
+			r.exits(code, "cancel", "--id", "-")
+		}
+		for _, format := range []string{"%d\t2\n%d\t2\n", "%d\t%d\n", "%d,20%d"} {
+			pipe(exitUsage, format)
+		}
+		pipe(exitOK, " %d\r\n %d\r\n\r\n")
 		require.Equal(r, map[string]int{"pending": 1, "cancelled": 2}, r.statuses())
 	})
 }

@@ -26,8 +26,9 @@ JSON: {copied, dry_run, complete}.`,
 		var o outbox.RedriveOptions
 		f := &o.Filter
 		c.ids(&f.IDs, "id", "only these `ID`s, separated by commas; can be repeated")
+		c.messageID(f)
 		c.text(&o.NewRecipient, "recipient",
-			"send the copies to this corrected `ADDRESS`; needs --id")
+			"send the copies to this corrected `ADDRESS`; needs --id or --message-id")
 		c.text(&f.Topic, "topic", "only this `TOPIC`")
 		c.text(&f.Type, "type", "only this `TYPE`")
 		c.text(&f.TenantID, "tenant", "only this `TENANT`")
@@ -46,8 +47,9 @@ func (c *call) sendAgain(ctx context.Context, o outbox.RedriveOptions) error {
 	if !selects(o.Filter) {
 		return usageError("no filter is set; select the messages")
 	}
-	if o.NewRecipient != "" && o.Filter.IDs == nil {
-		return usageError("--recipient is the new address, not a filter; select messages with --id")
+	if o.NewRecipient != "" && o.Filter.IDs == nil && o.Filter.MessageID == "" {
+		return usageError("--recipient is the new address, not a filter; " +
+			"select messages with --id or --message-id")
 	}
 	return c.database(ctx, func(db *gorm.DB) error {
 		n, err := c.change(db, outbox.Operation{

@@ -115,7 +115,7 @@ func TestServeFails(t *testing.T) {
 	})
 }
 
-func TestC222_OnlyOneBrowserGetsIn(t *testing.T) {
+func TestOnlyOneBrowserGetsIn(t *testing.T) {
 	pages := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "page") })
 	for host, url := range map[string]string{
 		"127.0.0.1": "http://127.0.0.1:8025/", "::1": "http://[::1]:8025/", "": "http://localhost:8025/",

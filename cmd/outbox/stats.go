@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
-	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"gorm.io/gorm"
 )
 
@@ -18,7 +18,8 @@ var statsCommand = command{
 	does: "count the records of each topic and show the age of the oldest due one",
 	body: `
   DUE            pending and due now
-  SCHEDULED      pending and due later: delayed messages and retries
+  SCHEDULED      pending and not due: delayed messages, retries, those of held tenants or types,
+                 and those behind any of these in their ordering key
   PROCESSING     claimed by a worker
   LEASE EXPIRED  claimed by a worker that crashed; another worker will claim them
   RECENT         enqueued in the last hour, with any status
@@ -42,11 +43,13 @@ JSON: an array of {topic, due, scheduled, retrying, processing, lease_expired, r
 recent_sent, rejected, failed, blocked, blocked_keys, oldest_due_seconds, failing,
 oldest_failing_seconds, failing_category, failing_code, capped, recent_capped, dead_capped,
 held, held_reason, held_until, held_tenants, rate_per_second, recent_bounced, unserved,
-last_served_at}.
+last_served_at, rejecting}.
 
---check is for monitoring. It exits with 4 if a topic that is not paused has no processor, a
-message due for 5 minutes, one failing for 15 minutes, or a blocked ordering key. It exits with
-1 if a database does not respond. JSON: an array of the problems as strings.
+--check is for monitoring. It exits with 4 if a topic has no processor, a message due for 5
+minutes, a provider that has been failing for 15 minutes, a blocked ordering key, or many
+rejected or expired messages in the last hour. It ignores a paused topic, and a throttled one
+for an hour. It exits with 1 if a database does not respond. JSON: an array of the problems as
+strings.
 
 With --topic, it also shows the tenants that enqueued most of the topic's newest messages.
 JSON: {stats, messages, since, tenants}. stats is an array as above, and tenants is an array
@@ -79,7 +82,7 @@ func (c *call) stats(ctx context.Context, topic string) error {
 		}
 		for _, t := range topics {
 			if t.Unserved {
-				c.note("%s", clean(t.Topic+": "+problemOf(t)))
+				c.note("%s", clean(t.Topic+": "+problemOf(t, false)))
 			}
 		}
 		if topic == "" {
@@ -110,9 +113,14 @@ func (c *call) check(ctx context.Context, topic string) error {
 		if err != nil {
 			return err
 		}
+		outages, err := health.Outages(db, c.plugin, topics)
+		if err != nil {
+			return err
+		}
 		problems := []string{}
 		for _, t := range topics {
-			if problem := problemOf(t); problem != "" && (topic == "" || topic == t.Topic) {
+			problem := problemOf(t, outages[t.Topic])
+			if problem != "" && (topic == "" || topic == t.Topic) {
 				problems = append(problems, t.Topic+": "+problem)
 			}
 		}
@@ -128,19 +136,23 @@ func (c *call) check(ctx context.Context, topic string) error {
 	})
 }
 
-// problemOf returns the most urgent problem of a topic, or an empty string. The limits are those of
-// the alerts of oteloutbox.
-func problemOf(t outbox.TopicStats) string {
+// problemOf returns the most urgent problem of a topic, or an empty string.
+func problemOf(t outbox.TopicStats, outage bool) string {
 	switch {
-	case t.HeldReason == policy.HoldPaused:
+	case health.Excused(t):
 		return ""
 	case t.Unserved && t.LastServedAt != nil:
 		return "no processor has served this topic since " + stamp(t.LastServedAt)
 	case t.Unserved:
 		return "no processor has served this topic"
-	case t.OldestFailing > 15*time.Minute:
+	case outage && t.Failing > 0:
 		return "failing: " + failing(t)
-	case t.OldestDue > 5*time.Minute:
+	case outage:
+		return "failing: every attempt has failed for 15 minutes"
+	case t.Rejecting:
+		return `many messages were rejected or expired in the last hour; ` +
+			`see "outbox failures" and "outbox list --status expired"`
+	case health.Late(t):
 		return "a message has been due for " + t.OldestDue.Round(time.Second).String()
 	case t.BlockedKeys > 0:
 		return fmt.Sprintf("ordering keys blocked by a dead message: %d", t.BlockedKeys)

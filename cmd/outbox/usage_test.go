@@ -197,7 +197,7 @@ func TestIDsAsPeopleCopyThem(t *testing.T) {
 		require.NoError(t, err, "%q", text)
 		require.Equal(t, []int64{7, 12}, ids, "%q", text)
 	}
-	for _, text := range []string{"", " ", ",", "\n", "7.5", "id\n7", "7-12", "-7"} {
+	for _, text := range []string{"", " ", ",", "\n", "7.5", "id\n7", "7-12", "-7", "7\t1\n12\t1"} {
 		_, err := parseIDs(text)
 		require.Error(t, err, "%q", text)
 	}

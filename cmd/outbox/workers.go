@@ -17,7 +17,8 @@ STATE is one of:
   running    it sends heartbeats
   stopped    it has shut down
   dead       it has missed three heartbeats: it was killed, or cannot reach the database
-  scheduled  a scheduler runs it; LAST SEEN is its last run
+  scheduled  a scheduler runs it; LAST SEEN is its last run. If a run is killed, it is dead
+             for as long as it holds leases
   unlisted   it holds leases but sends no heartbeats: it runs an earlier release, or lacks
              privileges on the workers table
 

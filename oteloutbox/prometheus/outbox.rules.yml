@@ -17,9 +17,9 @@ groups:
 
       - alert: OutboxIdle
         expr: |
-          max by (outbox_table, messaging_destination_name) (outbox_messages{outbox_state="due"}) > 0
+          max by (outbox_table, messaging_destination_name) (outbox_oldest_due_age_seconds) > 60
           unless
-          sum by (outbox_table, messaging_destination_name) (rate(messaging_process_duration_seconds_count[10m])) > 0
+          max by (outbox_table, messaging_destination_name) (outbox_recent_attempts) > 0
           unless
           max by (outbox_table, messaging_destination_name) (outbox_topic_held) > 0
         for: 10m
@@ -29,12 +29,15 @@ groups:
           description: No processor has a transport for the topic, or none can reach the database.
 
       - alert: OutboxHeld
-        expr: max by (outbox_table, messaging_destination_name, outbox_hold) (outbox_topic_held) > 0
+        expr: |
+          max by (outbox_table, messaging_destination_name, outbox_hold) (outbox_topic_held) > 0
+          or
+          max by (outbox_table, messaging_destination_name) (outbox_tenants_held) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.messaging_destination_name }} has been held for an hour: {{ $labels.outbox_hold }}"
-          description: Resume the topic if it was paused. Otherwise the provider is throttling or failing. Check the failure categories.
+          summary: "{{ if not $labels.outbox_hold }}A tenant of {{ end }}{{ $labels.messaging_destination_name }} has been held for an hour{{ with $labels.outbox_hold }}: {{ . }}{{ end }}"
+          description: Resume it if it was paused. Otherwise the provider is throttling or failing. "outbox lanes" shows which.
 
       - alert: OutboxBreakerOpen
         expr: max by (outbox_table, messaging_destination_name) (outbox_topic_held{outbox_hold=~"breaker_open|refused"}) > 0
@@ -46,16 +49,20 @@ groups:
 
       - alert: OutboxFailing
         expr: |
-          max by (outbox_table, messaging_destination_name) (outbox_oldest_failing_age_seconds) > 900
+          max by (outbox_table, messaging_destination_name) (outbox_topic_failing) == 1
           unless
           max by (outbox_table, messaging_destination_name) (outbox_topic_held) > 0
-          unless
-          sum by (outbox_table, messaging_destination_name) (increase(messaging_process_duration_seconds_count{error_type=""}[30m]))
-          > 0.5 * sum by (outbox_table, messaging_destination_name) (increase(messaging_process_duration_seconds_count[30m]))
         labels: {severity: critical}
         annotations:
-          summary: "A message on {{ $labels.messaging_destination_name }} has been failing for {{ $value | humanizeDuration }}, and most others are failing too"
-          description: The provider is failing, and the messages are waiting for a retry. "outbox failures" shows the cause.
+          summary: "Messages on {{ $labels.messaging_destination_name }} have been failing for 15 minutes, and few or none are sent"
+          description: The provider seems to be down. "outbox failures" shows the cause.
+
+      - alert: OutboxRejecting
+        expr: max by (outbox_table, messaging_destination_name) (outbox_topic_rejecting) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Many messages on {{ $labels.messaging_destination_name }} were rejected or expired in the last hour"
+          description: They are not retried. "outbox failures" shows why messages were rejected; fix that, then redrive them. "outbox list --status expired" shows the others.
 
       - alert: OutboxDead
         expr: |
@@ -74,20 +81,39 @@ groups:
           summary: "{{ $value }} ordering keys on {{ $labels.messaging_destination_name }} are blocked by a dead message"
           description: Later messages with these keys are not sent. List the dead ones with "outbox list --blocking", then redrive or cancel them.
 
+      # The next three rules read the counters of processors. Their second part finds a counter that
+      # is new and so has no increase, as those of a short job are.
       - alert: OutboxLost
-        expr: sum by (outbox_table) (increase(outbox_processor_records_total{outbox_outcome="lost"}[15m])) > 0
+        expr: |
+          sum by (outbox_table) (increase(outbox_processor_records_total{outbox_outcome="lost"}[15m])) > 0
+          or
+          sum by (outbox_table) (max_over_time(outbox_processor_records_total{outbox_outcome="lost"}[15m]) unless max_over_time(outbox_processor_records_total{outbox_outcome="lost"}[1h] offset 15m)) > 0
         labels: {severity: warning}
         annotations:
           summary: "Leases on {{ $labels.outbox_table }} expired before the outcome was written"
           description: The messages may have been delivered twice. Check for stalls and outages, or raise Lease.
 
       - alert: OutboxDatabase
-        expr: sum by (outbox_table) (increase(outbox_processor_errors_total[5m])) > 0
-        for: 5m
+        expr: |
+          sum by (outbox_table) (increase(outbox_processor_errors_total[5m])) > 0
+          or
+          sum by (outbox_table) (max_over_time(outbox_processor_errors_total[5m]) unless max_over_time(outbox_processor_errors_total[1h] offset 5m)) > 0
+        for: 6m
         labels: {severity: critical}
         annotations:
           summary: "Processors of {{ $labels.outbox_table }} are getting database errors"
           description: The processors' logs show the error code.
+
+      - alert: OutboxDeadLetterFailing
+        expr: |
+          sum by (outbox_table) (increase(outbox_processor_dead_letter_errors_total[15m])) > 0
+          or
+          sum by (outbox_table) (max_over_time(outbox_processor_dead_letter_errors_total[15m]) unless max_over_time(outbox_processor_dead_letter_errors_total[1h] offset 15m)) > 0
+        for: 16m
+        labels: {severity: warning}
+        annotations:
+          summary: "A DeadLetter function of {{ $labels.outbox_table }} keeps failing"
+          description: Its fallbacks are not sent. The processors' logs name the topic and the error. The calls are repeated until they succeed.
 
       - alert: OutboxUnserved
         expr: max by (outbox_table, messaging_destination_name) (outbox_topic_unserved) == 1
@@ -98,9 +124,9 @@ groups:
           description: Messages are waiting, and no processor for the topic is alive. "outbox workers" shows when each was last seen.
 
       - alert: OutboxBlind
-        expr: absent(outbox_oldest_due_age_seconds)
+        expr: max by (outbox_table) (outbox_backlog_up) == 0 or absent(outbox_backlog_up)
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: No process is reporting the outbox backlog
-          description: No process that called Backlog is running, or none can reach the database. Alerts about the backlog cannot fire.
+          description: No process that called Telemetry.Backlog is running, or none can reach the database. Alerts about the backlog cannot fire.

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// tests/upgrade applies the output with the real tools, on every engine.
+
+func TestMigrateDryRun(t *testing.T) {
+	each(t, func(r *rig) {
+		upToDate := "-- table " + r.plugin.Table + " is up to date\n"
+		dir := r.TempDir()
+		require.Equal(r, upToDate, r.ok("migrate", "--check"))
+		require.Equal(r, upToDate, r.ok("migrate", "--goose", dir))
+		require.Equal(r, values{
+			"dialect": r.db.Name(), "table": r.plugin.Table, "migrated": false,
+			"steps": []any{}, "files": []any{},
+		}, decode[values](r.T, r.ok("migrate", "--goose", dir, "--json")))
+
+		plan := r.ok("migrate", "--dry-run", "--fair")
+		require.Contains(r, plan, r.plugin.Table+"_fair")
+		require.NotContains(r, plan, "CREATE TABLE")
+		require.Equal(r, plan, r.exits(exitRemains, "migrate", "--check", "--fair").stdout)
+		file := filepath.Join(dir, "000001_outbox.up.sql")
+		require.Equal(r, file+"\n", r.ok("migrate", "--fair", "--golang-migrate", dir))
+		written, err := os.ReadFile(file)
+		require.NoError(r, err)
+		require.Equal(r, plan, string(written))
+
+		r.ok("migrate", "--fair")
+		require.Equal(r, upToDate, r.ok("migrate", "--check", "--fair"))
+		wrong := r.exits(exitUsage, "migrate", "--dry-run", "--tenant-column", "club_id")
+		require.Contains(r, wrong.stderr, "has no column club_id")
+	})
+}
+
+func TestDryRunCreatesNoDatabaseFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "app.db")
+	require.Equal(t, exitFailed, invoke(t.Context(), file, "migrate", "--dry-run").code)
+	require.NoFileExists(t, file)
+}
+
+func TestMigrationFilesFollowThoseOfTheApplication(t *testing.T) {
+	for want, existing := range map[string][]string{
+		"000001_outbox.sql":         {"README.md", "embed_test.go"},
+		"00011_outbox.sql":          {"00009_users.sql", "00010_backfill.go"},
+		"11_outbox.sql":             {"9_users.sql", "10_orders.sql"},
+		"20260131150500_outbox.sql": {"00001_users.sql", "20260131150459_orders.sql"},
+	} {
+		dir := t.TempDir()
+		for _, name := range existing {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		}
+		got := invoke(t.Context(), "", "sql", "--dialect", "sqlite", "--goose", dir)
+		require.Equal(t, result{stdout: filepath.Join(dir, want) + "\n"}, got)
+	}
+}
+
+func TestMigrationFilesAreRefused(t *testing.T) {
+	dir := t.TempDir()
+	for says, args := range map[string][]string{
+		"either":         {"sql", "--dialect", "sqlite", "--goose", dir, "--golang-migrate", dir},
+		"does not exist": {"sql", "--dialect", "sqlite", "--goose", filepath.Join(dir, "typo")},
+		"VSchema":        {"sql", "--dialect", "vitess", "--goose", dir},
+		"only one --dsn": {"migrate", "--goose", dir, "--dsn", dir + "/a.db", "--dsn", dir + "/b.db"},
+	} {
+		got := invoke(t.Context(), "", args...)
+		require.Equal(t, exitUsage, got.code, says)
+		require.Contains(t, got.stderr, says)
+	}
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Empty(t, files)
+}

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// migrationDir is the directory of a migration tool, which gets a file for each step. Both tools
+// run a file in one transaction, and record each file that has succeeded.
+type migrationDir struct {
+	goose, golangMigrate string // at most one is set
+}
+
+func (d *migrationDir) flags(c *call) {
+	c.text(&d.goose, "goose", "write the SQL into `DIR`, as files for goose")
+	c.text(&d.golangMigrate, "golang-migrate",
+		"write the SQL into `DIR`, as files for golang-migrate")
+}
+
+func (d migrationDir) path() string { return d.goose + d.golangMigrate }
+
+func (d migrationDir) validate() error {
+	if d.goose != "" && d.golangMigrate != "" {
+		return usageError("pass either --goose or --golang-migrate")
+	}
+	if info, err := os.Stat(d.path()); d.path() != "" && (err != nil || !info.IsDir()) {
+		return usageError("the directory for the migration files does not exist")
+	}
+	return nil
+}
+
+// write adds the steps after the migrations in the directory, and returns the new files.
+func (d migrationDir) write(steps []string) (files []string, err error) {
+	version, err := lastVersion(d.path())
+	if err != nil {
+		return nil, err
+	}
+	for _, step := range steps {
+		version = nextVersion(version)
+		name := version + "_outbox.up.sql"
+		if d.goose != "" {
+			name, step = version+"_outbox.sql", forGoose(step)
+		}
+		file := filepath.Join(d.path(), name)
+		if err := os.WriteFile(file, []byte(step), 0o644); err != nil {
+			return nil, err
+		}
+		files = append(files, file)
+	}
+	return files, nil
+}
+
+// forGoose adds the annotations of goose, which then sends the statements one by one.
+func forGoose(step string) string {
+	if strings.Contains(step, " CONCURRENTLY ") {
+		return "-- +goose NO TRANSACTION\n-- +goose Up\n" + step
+	}
+	return "-- +goose Up\n" + step
+}
+
+// lastVersion returns the highest number with which a file name in dir begins, as it is written.
+func lastVersion(dir string) (string, error) {
+	entries, err := os.ReadDir(dir)
+	last, highest := "000000", uint64(0)
+	for _, entry := range entries {
+		version, _, _ := strings.Cut(entry.Name(), "_")
+		if n, err := strconv.ParseUint(version, 10, 63); err == nil && n > highest {
+			last, highest = version, n
+		}
+	}
+	return last, err
+}
+
+// nextVersion counts on in the same format: a timestamp, or a number of the same width.
+func nextVersion(version string) string {
+	const timestamp = "20060102150405"
+	if at, err := time.Parse(timestamp, version); err == nil {
+		return at.Add(time.Second).Format(timestamp)
+	}
+	n, _ := strconv.ParseUint(version, 10, 64)
+	return fmt.Sprintf("%0*d", len(version), n+1)
+}
+
+// printSteps prints the steps, or writes them into the directory and prints the names of the files.
+// It adds these to v, the command's JSON.
+func (c *call) printSteps(v map[string]any, steps []string, dir migrationDir) error {
+	lines := steps
+	if dir.path() != "" {
+		files, err := dir.write(steps)
+		if err != nil {
+			return err
+		}
+		v["files"] = append([]string{}, files...)
+		lines = []string{strings.Join(files, "\n") + "\n"}
+	}
+	if len(steps) == 0 {
+		lines = []string{"-- table " + c.table() + " is up to date\n"}
+	}
+	return c.print(v, func(w io.Writer) { _, _ = io.WriteString(w, strings.Join(lines, "\n")) })
+}
