@@ -50,3 +50,23 @@ func TestTheWarehousePicksEachOrderOnce(t *testing.T) {
 	require.NoError(t, db.Model(&Pick{}).Count(&picks).Error)
 	require.EqualValues(t, orders, picks)
 }
+
+// TestOnlyANewQuantitySendsAMail covers Save, which sets every column whether or not it has changed.
+func TestOnlyANewQuantitySendsAMail(t *testing.T) {
+	db := openTables(t)
+	require.NoError(t, db.Create(&Product{SKU: "tea", Stock: 3}).Error)
+	shop := &Shop{db: db}
+	order := Order{Tenant: "north", Customer: "ada@example.com", Product: "tea", Quantity: 1}
+	require.NoError(t, shop.Place(t.Context(), &order))
+	changed := outboxtest.Match{Topic: topicEmail, Type: typeChanged}
+
+	order.Phone = "+12025550100"
+	require.NoError(t, db.Save(&order).Error)
+	outboxtest.RequireNotEnqueued(t, db, changed)
+
+	for range 2 {
+		require.NoError(t, shop.SetQuantity(t.Context(), order.ID, 3))
+	}
+	require.ErrorIs(t, shop.SetQuantity(t.Context(), order.ID, 4), ErrOutOfStock)
+	outboxtest.RequireCount(t, db, 1, changed)
+}

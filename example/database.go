@@ -19,6 +19,8 @@ import (
 var plugin = outbox.Plugin{
 	Table: "outbox_example",
 	Route: outbox.RouteByType(map[string][]string{typeChanged: {topicEmail, topicOrders}}),
+	// WhatsApp reports most failures after it has accepted the message.
+	Undelivered: map[string]func(*gorm.DB, outbox.Record) error{topicWhatsApp: mailInstead},
 }
 
 // shopTables is the prefix of the tables of the shop.

@@ -223,10 +223,10 @@ func (t *tour) fanOut(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.db.WithContext(ctx).Model(&order).Update("quantity", 2).Error; err != nil {
+	if err := t.shop.SetQuantity(ctx, order.ID, 2); err != nil {
 		return err
 	}
-	say("app", "changes order %d; the model declares one message, and a route copies it", order.ID)
+	say("app", "changes order %d; it enqueues one message, and a route copies it", order.ID)
 	t.round(ctx)
 	records, err := t.show(ctx)
 	var pick Pick

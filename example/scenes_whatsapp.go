@@ -30,7 +30,21 @@ func (t *tour) tenants(ctx context.Context) error {
 	}
 	say("processor", "the limit is %d a second, so three took at least %d ms",
 		whatsAppRate, least.Milliseconds())
-	return t.delivered(ctx, records[0])
+	if err := t.report(ctx, records[1], outbox.ReportDelivered); err != nil {
+		return err
+	}
+	return t.fallBack(ctx, records[0])
+}
+
+// fallBack has the provider report that a message which it accepted did not arrive.
+func (t *tour) fallBack(ctx context.Context, record outbox.Record) error {
+	for range 2 { // providers repeat their webhooks
+		if err := t.report(ctx, record, outbox.ReportFailed); err != nil {
+			return err
+		}
+	}
+	say("app", "enqueues one e-mail in the Undelivered function of the topic")
+	return same("e-mails sent instead", t.round(ctx).Sent, 1)
 }
 
 func (t *tour) loseReply(ctx context.Context) error {
@@ -60,7 +74,8 @@ func (t *tour) loseReply(ctx context.Context) error {
 	); err != nil {
 		return err
 	}
-	return t.delivered(ctx, record) // the report shows an operator that the message arrived
+	// The report shows an operator that the message arrived.
+	return t.report(ctx, record, outbox.ReportDelivered)
 }
 
 // announce tells a customer that the courier is near.
@@ -77,22 +92,22 @@ func (t *tour) announce(ctx context.Context, customer string) (outbox.Receipt, e
 	return receipt, err
 }
 
-// delivered sends a delivery report for the message of a record and checks that the record stores
+// report sends a delivery report for the message of a record and checks that the record stores
 // it. The report contains the reference that the transport sent. It therefore finds the record even
 // if the reply with the external id was lost.
-func (t *tour) delivered(ctx context.Context, record outbox.Record) error {
+func (t *tour) report(ctx context.Context, record outbox.Record, status outbox.ReportStatus) error {
 	arrived := t.whatsapp.To(digits(record.Recipient))
 	if err := same("messages for this phone", len(arrived), 1); err != nil {
 		return err
 	}
-	err := t.whatsapp.Report(ctx, t.webhook, webhookSecret, arrived[0], "delivered")
+	err := t.whatsapp.Report(ctx, t.webhook, webhookSecret, arrived[0], string(status))
 	if err != nil {
 		return err
 	}
-	say("whatsapp", "posts a signed report to the webhook of the app: %s is delivered",
-		arrived[0].ID)
+	say("whatsapp", "posts a signed report to the webhook of the app: %s has status %s",
+		arrived[0].ID, status)
 	record, err = t.showOne(ctx, record.ID)
-	return errors.Join(err, same("the report", reportOf(record), string(outbox.ReportDelivered)))
+	return errors.Join(err, same("the report", reportOf(record), string(status)))
 }
 
 // digits returns a phone number as the API writes it.

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
 )
 
 // Topics. Each selects the transport that delivers its messages.
@@ -75,21 +75,16 @@ type CourierNear struct {
 // ErrOutOfStock means that not enough pieces are left.
 var ErrOutOfStock = errors.New("out of stock")
 
-// OutboxMessages declares the messages of an order, so no code path can save one without them. The
-// outbox enqueues them in the transaction in which GORM writes the order.
+// OutboxMessages declares the event of a new order, so no code path can create one without it. The
+// outbox enqueues it in the transaction in which GORM inserts the order.
 func (o *Order) OutboxMessages(
 	_ context.Context, change outbox.Change,
 ) ([]outbox.Message, error) {
-	switch {
-	case change.Op == outbox.OpCreate:
-		placed := OrderPlaced{OrderID: o.ID, Product: o.Product, Quantity: o.Quantity}
-		return []outbox.Message{
-			orderPlaced.Message(placed, outbox.Message{TenantID: o.Tenant}),
-		}, nil
-	case slices.Contains(change.Columns, "quantity"): // the plugin's Route makes two of it
-		return []outbox.Message{mailTo(o, typeChanged)}, nil
+	if change.Op != outbox.OpCreate {
+		return nil, nil
 	}
-	return nil, nil
+	placed := OrderPlaced{OrderID: o.ID, Product: o.Product, Quantity: o.Quantity}
+	return []outbox.Message{orderPlaced.Message(placed, outbox.Message{TenantID: o.Tenant})}, nil
 }
 
 // Shop is the service of the application.
@@ -107,6 +102,27 @@ func (s *Shop) Place(ctx context.Context, order *Order) error {
 		}
 		// Last, because this locks the row of the product until the commit.
 		return takeStock(tx, order.Product, order.Quantity)
+	})
+}
+
+// SetQuantity changes an order and announces the change. The model does not declare this message,
+// because it cannot tell a new quantity from a Save that writes the old one again.
+func (s *Shop) SetQuantity(ctx context.Context, orderID int64, quantity int) error {
+	return s.db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+		var order Order
+		err := tx.Clauses(clause.Locking{Strength: "UPDATE"}).First(&order, orderID).Error
+		if err != nil || order.Quantity == quantity {
+			return err
+		}
+		more := quantity - order.Quantity
+		if err := tx.Model(&order).Update("quantity", quantity).Error; err != nil {
+			return err
+		}
+		// The plugin's Route makes one copy for the customer and one for the warehouse.
+		if _, err := outbox.Enqueue(tx, mailTo(&order, typeChanged)); err != nil {
+			return err
+		}
+		return takeStock(tx, order.Product, more)
 	})
 }
 
@@ -156,10 +172,12 @@ func (s *Shop) Announce(ctx context.Context, orderID int64) (outbox.Receipt, err
 	return receipt, err
 }
 
-// mailInstead sends an e-mail in place of a WhatsApp message that was rejected.
+// mailInstead sends an e-mail in place of a WhatsApp message that was rejected, or that the
+// provider has reported as failed.
 func mailInstead(tx *gorm.DB, r outbox.Record) error {
-	if r.Status != outbox.StatusRejected { // it has expired, or may have arrived after all
-		return nil
+	reportedFailed := r.ReportStatus != nil && *r.ReportStatus == outbox.ReportFailed
+	if r.Status != outbox.StatusRejected && !reportedFailed {
+		return nil // it has expired, or may have arrived after all
 	}
 	var near CourierNear
 	var order Order

@@ -34,7 +34,7 @@ var scenes = []scene{
 	{"The reply to a WhatsApp message is lost: no retry, and a report finds it", (*tour).loseReply},
 	{"A scheduler calls ProcessOnce", (*tour).scheduled},
 	{"Run delivers and shuts down cleanly", (*tour).run},
-	{"A plain update fans out to the customer and the warehouse", (*tour).fanOut},
+	{"A changed order fans out to the customer and the warehouse", (*tour).fanOut},
 	{"A customer opts out: a waiting e-mail is not sent", (*tour).optOut},
 	{"Several messages share one request", (*tour).batch},
 }

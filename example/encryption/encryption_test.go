@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"testing"
+	"testing/fstest"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -36,6 +39,22 @@ func resetHandler(keys Keys, send func(address, link string) error) outbox.Handl
 		}
 		return send(d.Recipient, reset.Link)
 	})
+}
+
+func openResets(keys Keys, render email.Render) email.Render {
+	return func(ctx context.Context, d outbox.Delivery) (email.Message, error) {
+		if d.Type != "password_reset" {
+			return render(ctx, d)
+		}
+		sealed, err := outbox.Decode[Sealed[json.RawMessage]](d)
+		if err == nil {
+			d.Payload, err = sealed.Open(keys, d)
+		}
+		if err != nil {
+			return email.Message{}, err
+		}
+		return render(ctx, d)
+	}
 }
 
 const ana, link = "ana@example.com", "https://shop.example/reset/7f3a"
@@ -103,6 +122,27 @@ func TestResetLinks(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, outbox.Summary{Claimed: 2, Sent: 2}, work(rotated))
 	require.Equal(t, []string{ana + " " + link, ana + " " + link, ana + " " + link}, sent)
+}
+
+func TestEmailTemplates(t *testing.T) {
+	files := fstest.MapFS{}
+	for _, name := range []string{"password_reset", "welcome"} {
+		files[name+".subject.txt"] = &fstest.MapFile{Data: []byte("Hello")}
+		files[name+".txt"] = &fstest.MapFile{Data: []byte("{{.Link}}")}
+	}
+	templates, err := email.Templates(files)
+	require.NoError(t, err)
+	render := openResets(before, templates)
+	sealed, err := Seal(before, Reset{Link: link}, ana)
+	require.NoError(t, err)
+	for name, payload := range map[string]any{"password_reset": sealed, "welcome": Reset{Link: link}} {
+		d := outbox.Delivery{Type: name, Recipient: ana}
+		d.Payload, err = json.Marshal(payload)
+		require.NoError(t, err)
+		m, err := render(t.Context(), d)
+		require.NoError(t, err)
+		require.Equal(t, link, m.Text)
+	}
 }
 
 func TestRefusals(t *testing.T) {

@@ -2,13 +2,16 @@ package scheduling
 
 import (
 	"context"
+	"os"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -23,6 +26,12 @@ func TestSchedulers(t *testing.T) {
 			return Gocron(ctx, p, time.Second)
 		},
 		"job": func(_ context.Context, p *outbox.Processor) error { return Job(p) },
+		"loop": func(ctx context.Context, p *outbox.Processor) error {
+			self, err := os.FindProcess(os.Getpid())
+			require.NoError(t, err)
+			defer context.AfterFunc(ctx, func() { assert.NoError(t, self.Signal(syscall.SIGTERM)) })()
+			return Loop(p)
+		},
 	}
 	for name, run := range schedulers {
 		t.Run(name, func(t *testing.T) {
