@@ -5,6 +5,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 staticcheck=honnef.co/go/tools/cmd/staticcheck@v0.8.2 # needs Go 1.26
+actionlint=github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 status=0
 check() { "$@" || status=1; }
@@ -54,6 +55,8 @@ check go vet $tagged
 # shellcheck disable=SC2086
 check go run "$staticcheck" $tagged
 check scripts/each.sh "$PWD/scripts/tidy.sh" -diff
+echo "== workflows"
+check go run "$actionlint"
 echo "== shape: sizes, comments, imports"
 check go test -count=1 ./tests/internal/shape
 exit $status

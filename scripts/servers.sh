@@ -11,7 +11,8 @@ cd "$(dirname "$0")/.." || exit 1
 
 # Everything that the planner, the catalog or the dialect can change: the contract, every protocol,
 # claims and their plans, schema and migrations, isolation levels, failover.
-postgres='TestContract|TestC07|TestC10_TheClaimRule|TestC20|TestC30|TestPlans|TestSchema|TestIsolation'
+postgres='TestContract|TestOneClaimNeverTakesMore|TestTheClaimRule|TestEveryProtocolCarries'
+postgres="$postgres|TestEveryStatementUsesTheTable|TestOutboxesInOne|TestPlans|TestSchema|TestIsolation"
 postgres="$postgres|TestWorkersUnder|TestWakeUp|TestClaims"
 postgres="$postgres|TestAClaimNeeds|TestAClaimUnder|TestTheStatements|TestSecurity_Roles"
 postgres="$postgres|TestEveryClaim|TestABurstIsNot|TestEachOutcomeOfABatch"
@@ -48,12 +49,13 @@ test_on() {
 	product=${1%%-[0-9]*} version=${1##*-}
 	case $product in
 	galera)
-		[ -e /usr/lib/galera/libgalera_smm.so ] || {
-			echo "NOT RUN: the package galera-4 is not installed"
+		if [ ! -e /usr/lib/galera/libgalera_smm.so ] || ! command -v wsrep_sst_rsync; then
+			echo "NOT RUN: the packages galera-4 and mariadb-server are not both installed"
 			return
-		}
+		fi
 		# As root, a node cannot copy its data to another one.
-		[ "$(id -u)" != 0 ] || as="setpriv --reuid=mysql --regid=mysql --init-groups env HOME=/tmp"
+		[ "$(id -u)" != 0 ] ||
+			as="setpriv --reuid=nobody --regid=$(id -g nobody) --clear-groups env HOME=/tmp"
 		OUTBOX_CLUSTER=$product run cluster
 		return
 		;;

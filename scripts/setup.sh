@@ -8,7 +8,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-all="compiler postgres mariadb mysql rabbitmq postfix promtool chromium axe"
+all="compiler curl postgres mariadb mysql rabbitmq postfix promtool chromium axe"
 
 say() { echo "setup: $*" >&2; }
 die() {
@@ -24,6 +24,7 @@ find_product() {
 		printf '#include <stdlib.h>\nint main(void) { return 0; }\n' |
 			$compiler -x c - -o /dev/null && echo "$compiler"
 		;;
+	curl) command -v curl ;;
 	axe) CGO_ENABLED=0 go run ./tests/internal/browser/fetchaxe ;;
 	*) CGO_ENABLED=0 go run ./tests/internal/findbin "$1" ;;
 	esac
@@ -33,7 +34,7 @@ find_product() {
 get() {
 	find_product "$1" 2>/dev/null && return
 	case $1 in
-	compiler | axe) return 1 ;;
+	compiler | curl | axe) return 1 ;;
 	postgres) [ -n "${OUTBOX_PG_BIN-}" ] || scripts/server-binaries.sh postgres >/dev/null || return 1 ;;
 	mysql) scripts/server-binaries.sh mysql 8.4 >/dev/null || return 1 ;;
 	*) scripts/server-binaries.sh "$1" >/dev/null || return 1 ;;
@@ -52,6 +53,7 @@ packages_of() {
 	case "$manager:$1" in
 	*:mysql) die "MySQL is missing: put micromamba, mamba or conda on PATH, or set OUTBOX_MYSQL_BIN" ;;
 	*:axe) die "axe-core could not be downloaded: set OUTBOX_AXE to a copy of its package" ;;
+	?*:curl) echo curl ;;
 	apt-get:compiler) echo gcc libc6-dev ;;
 	dnf:compiler) echo gcc glibc-devel ;;
 	apk:compiler) echo gcc musl-dev ;;

@@ -4,6 +4,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+command -v mysql >/dev/null || {
+	echo "vitess: needs the program mysql, such as that of the package mariadb-client" >&2
+	exit 1
+}
+
 version=0.24.4
 mysql=$(scripts/server-binaries.sh mysql 8.4)
 home=$(dirname "$(dirname "$mysql")")/vitess-$version
@@ -30,8 +35,8 @@ ln -s "$mysql"/* "$(command -v mysql)" "$data/mysql/bin"
 cp -r tests/vitess/schema "$data"
 as=()
 if [ "$(id -u)" = 0 ]; then
-	chown -R mysql "$data"
-	as=(setpriv --reuid=mysql --regid=mysql --init-groups)
+	chown -R nobody "$data"
+	as=(setpriv --reuid=nobody --regid="$(id -g nobody)" --clear-groups)
 fi
 cat >"$data/loopback.cnf" <<-END
 	[mysqld]

@@ -55,7 +55,11 @@ func (o options) taking(c workload.Case) []contender.Definition {
 func (o options) measure(ctx context.Context, srv server.Server, c workload.Case) report.Samples {
 	taking := o.taking(c)
 	var samples report.Samples
-	for run := range o.runs {
+	runs := o.runs
+	if c.Once {
+		runs = 1
+	}
+	for run := range runs {
 		for _, d := range o.turns(taking, run) {
 			if ctx.Err() != nil {
 				break

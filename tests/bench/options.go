@@ -61,6 +61,7 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 		&o.sizes.Limit, "limit", 20*time.Second,
 		"`time` after which a drain is stopped; its rate until then counts",
 	)
+	flags.DurationVar(&o.sizes.Backlog, "backlog", 2*time.Minute, "`duration` of P at the ideal rate")
 	flags.IntVar(&o.runs, "runs", 5, "`repetitions`; the median counts")
 	flags.StringVar(
 		&o.dsn, "dsn", "",
@@ -106,9 +107,9 @@ func useQuick(flags *flag.FlagSet) {
 
 func (o options) check() error {
 	if o.sizes.Messages < 20 || o.sizes.Background < 1 || o.sizes.Period <= 0 ||
-		o.sizes.Limit <= 0 || o.runs < 1 {
+		o.sizes.Limit <= 0 || o.sizes.Backlog <= 0 || o.runs < 1 {
 		return errors.New(
-			"-n must be 20 or more, and -background, -period, -limit and -runs positive",
+			"-n must be 20 or more, and -background, -period, -limit, -backlog and -runs positive",
 		)
 	}
 	if _, err := exec.LookPath(o.before); o.before != "" && err != nil {

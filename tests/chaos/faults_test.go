@@ -61,6 +61,7 @@ func (c *chaosRun) inject(f chaos.Fault) bool {
 		s.proxy.Cut()
 	case chaos.Strand:
 		s.proxy.Strand()
+		rig.Pass(chaosLease / 3) // how long the worker waits before it gives a connection up
 	case chaos.Flap:
 		s.proxy.Delay(2 * time.Millisecond)
 		for time.Since(began) < f.For {

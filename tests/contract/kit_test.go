@@ -15,8 +15,8 @@ import (
 	"gorm.io/plugin/dbresolver"
 )
 
-// TestC241_Chaos accounts for every message on each engine.
-func TestC241_Chaos(t *testing.T) {
+// TestChaosAccountsForEveryMessage accounts for every message on each engine.
+func TestChaosAccountsForEveryMessage(t *testing.T) {
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		outboxtest.Chaos(t, db, outboxtest.NewRecorder(), outboxtest.ChaosOptions{})
 	})
@@ -69,7 +69,7 @@ func (i *invoice) AfterCreate(*gorm.DB) error {
 	return nil
 }
 
-func TestC240_ACallInAHook(t *testing.T) {
+func TestACallInAHook(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
@@ -60,8 +61,8 @@ func TestStop(t *testing.T) {
 	page.Click("Redrive")
 	require.Contains(t, page.Text("main"), "Running")
 	page.Click("Stop")
-	require.Contains(t, page.Text("main"), "Stopped")
-	require.NoError(t, tx.Rollback().Error)
+	require.NoError(t, tx.Rollback().Error) // the current chunk finishes
+	r.Await("the page shows the stop", func() bool { return strings.Contains(page.Text("main"), "Stopped") })
 	left := r.Count("dead_at IS NOT NULL")
 	require.NotZero(t, left)
 	require.Less(t, left, many)

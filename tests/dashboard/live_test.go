@@ -20,8 +20,8 @@ func refresh(page *browser.Page) {
 	page.Await(`document.getElementById("updated").textContent !== ""`)
 }
 
-// TestC221_ARefreshDisturbsNobody checks that a page shows new messages, but not while the user works on it.
-func TestC221_ARefreshDisturbsNobody(t *testing.T) {
+// TestARefreshDisturbsNobody checks that a page shows new messages, but not while the user works on it.
+func TestARefreshDisturbsNobody(t *testing.T) {
 	t.Parallel()
 	db := rig.New(t).DB
 	rig.Enqueue(t, db, rig.Mail("first"))

@@ -18,8 +18,8 @@ import (
 // seed of its statement, with which seedEnv lets them begin.
 const forEnv, seedEnv = "DECLARED_FOR", "DECLARED_SEED"
 
-// eachSeed calls the test with new seeds: n, or as many as the time allows.
-func eachSeed(t *testing.T, n uint64, test func(seed uint64)) {
+// eachSeed calls the test with new seeds: n, or as many as the time allows. It returns how many.
+func eachSeed(t *testing.T, n uint64, test func(seed uint64)) int {
 	t.Helper()
 	first, _ := strconv.ParseUint(os.Getenv(seedEnv), 10, 64)
 	length, _ := time.ParseDuration(os.Getenv(forEnv))
@@ -28,6 +28,7 @@ func eachSeed(t *testing.T, n uint64, test func(seed uint64)) {
 		test(seed)
 	}
 	t.Logf("%d seeds", seed-first)
+	return int(seed - first)
 }
 
 // TestRandomStatements runs random statements on random rows.
@@ -172,7 +173,11 @@ func (d draw) handle() *gorm.DB {
 
 // where adds a condition for gadgets.
 func (d draw) where(tx *gorm.DB) *gorm.DB {
-	switch d.IntN(7) {
+	switch d.IntN(9) {
+	case 7: // some servers reject these
+		return tx.Where(pick(d, "code = 0", "id = '1abc'", "6 / count > 2", "count > 1 AND shade = 9"))
+	case 8:
+		return tx.Where("NOT EXISTS (SELECT 1 FROM labels WHERE uses = gadgets.count)")
 	case 0:
 		return tx.Where("count < ?", d.IntN(4))
 	case 1:

@@ -2,12 +2,14 @@ package declared
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
 )
 
 // article runs the hooks that the context of its statement has.
@@ -144,4 +146,41 @@ func TestTheQueriesOfARouteRunTheirHooksInASave(t *testing.T) {
 	require.NoError(t, db.Save(&article{ID: 2}).Error)
 	require.Equal(t, []string{"create articles 1", "create articles 2"},
 		rig.TypesOf(rig.Records(t, db)))
+}
+
+func (a *article) AfterUpdate(tx *gorm.DB) error { return a.run("AfterUpdate", tx) }
+func (a *article) AfterSave(tx *gorm.DB) error   { return a.run("AfterSave", tx) }
+func (a *article) AfterDelete(tx *gorm.DB) error { return a.run("AfterDelete", tx) }
+
+type quote struct {
+	ID, ArticleID int64
+	Article       article
+}
+
+// This is the table of hooks in docs/enqueueing.md.
+func TestHooksFollowCallsAndNotRows(t *testing.T) {
+	eachArticle(t, func(t *testing.T, db *gorm.DB) {
+		require.NoError(t, db.AutoMigrate(&quote{}))
+		var ran []string
+		for _, name := range []hookName{"AfterCreate", "AfterUpdate", "AfterSave", "AfterDelete"} {
+			db = withHook(db, name, func(a *article, _ *gorm.DB) error {
+				ran = append(ran, fmt.Sprint(name, " ", a.ID))
+				return nil
+			})
+		}
+		expect := func(result *gorm.DB, want ...string) {
+			t.Helper()
+			require.NoError(t, result.Error)
+			require.Equal(t, want, ran)
+			ran = nil
+		}
+		expect(db.Create(&quote{Article: article{ID: 1}}), "AfterCreate 1", "AfterSave 1")
+		expect(db.Omit(clause.Associations).Create(&quote{ArticleID: 1, Article: article{ID: 1}}))
+		expect(db.Save([]article{{ID: 1}}), "AfterCreate 1", "AfterSave 1")
+		expect(db.Save(&article{ID: 2}), "AfterUpdate 2", "AfterSave 2")
+		expect(db.Model(&article{ID: 9}).Update("likes", 1), "AfterUpdate 9", "AfterSave 9")
+		expect(db.Model(&article{}).Where("id > 0").Update("likes", 1), "AfterUpdate 0", "AfterSave 0")
+		expect(db.Delete(&article{ID: 9}), "AfterDelete 9")
+		expect(db.Where("id = 2").Delete(&article{}), "AfterDelete 0")
+	})
 }

@@ -19,7 +19,9 @@ import (
 type pair struct {
 	t               *testing.T
 	plain, declared *gorm.DB
-	key             *int64 // the greatest that has been generated
+	spies           map[*gorm.DB]*spy
+	unwatched       map[*gorm.DB]*gorm.DB // another pool, without the spy and the plugin
+	key             *int64                // the greatest that has been generated
 	refused         map[string]int
 	named           map[string]int // how often the values of a random statement name each row
 }
@@ -58,8 +60,11 @@ func eachPair(t *testing.T, models []any, test func(p *pair)) {
 		t.Run(engine.Name, func(t *testing.T) {
 			t.Parallel()
 			p := &pair{t: t, key: new(int64), refused: map[string]int{}}
+			p.spies, p.unwatched = map[*gorm.DB]*spy{}, map[*gorm.DB]*gorm.DB{}
 			for _, db := range []**gorm.DB{&p.plain, &p.declared} {
-				*db = engine.Open(t, gorm.Config{NowFunc: func() time.Time { return instant }})
+				direct := engine.Open(t, gorm.Config{})
+				watched, spy := spied(t, direct, gorm.Config{NowFunc: func() time.Time { return instant }})
+				*db, p.spies[watched], p.unwatched[watched] = watched, spy, direct
 				require.NoError(t, (*db).AutoMigrate(models...))
 				if engine.Name == "postgres" { // statistics of one database only could change its plans
 					rig.Exec(t, *db, withoutStatistics)
@@ -115,11 +120,12 @@ type view struct {
 	err      error
 	affected int64
 	passed   string
+	sent     []sent
 }
 
 func (p *pair) run(db *gorm.DB, s statement) (v view) {
 	p.t.Helper()
-	func() {
+	v.sent = p.spies[db].watch(nil, func() {
 		defer func() {
 			if panicked := recover(); panicked != nil {
 				v.err = fmt.Errorf("panic: %v", panicked)
@@ -130,7 +136,7 @@ func (p *pair) run(db *gorm.DB, s statement) (v view) {
 		seen, err := json.Marshal(passed)
 		require.NoError(p.t, err)
 		v.passed = string(seen)
-	}()
+	})
 	v.rows = p.rows(db)
 	return v
 }
@@ -190,6 +196,7 @@ func (p *pair) same(name string, s statement) {
 	require.Equal(p.t, plain.passed, declared.passed, "%s: what the caller has passed", name)
 	requireMessages(p.t, name, before, declared.rows, messages)
 	p.requireNoDuplicate(name, messages)
+	requireWholeConditions(p.t, name, plain.sent, declared.sent)
 }
 
 // twice is the end of the name of a statement that passes a row twice.
@@ -230,12 +237,12 @@ func (p *pair) apart(name string, test func(p *pair)) {
 	})
 }
 
-var database = regexp.MustCompile(`test_\d+_\d+|near 'RETURNING .*|at row \d+$`)
+var incidental = regexp.MustCompile(`test_\d+_\d+|(?s:near '.*)|at row \d+$|\d+ arguments, got \d+`)
 
-// text returns an error without the name of the database, and without the RETURNING clause that a
-// syntax error quotes, to which the plugin may add columns. It also omits MySQL's count of the
-// rows that it had scanned, which is lower for a statement that is restricted to the locked keys.
-func text(err error) string { return database.ReplaceAllString(fmt.Sprint(err), "") }
+// text returns an error without the name of the database, and without the parts that describe the
+// SQL that the plugin has added: what a syntax error quotes, the number of arguments, and MySQL's
+// count of the rows that it had scanned.
+func text(err error) string { return incidental.ReplaceAllString(fmt.Sprint(err), "") }
 
 // silent is the end of the name of a statement that skips the hooks.
 const silent = "without hooks"

@@ -18,24 +18,59 @@ import (
 )
 
 var (
-	publication = regexp.MustCompile(`CREATE PUBLICATION (\w+) .*;`)
+	publication    = regexp.MustCompile(`CREATE PUBLICATION (\w+) .*;`)
+	heartbeatQuery = regexp.MustCompile(`heartbeat\.action\.query=(.+)`)
+	retainedWAL    = regexp.MustCompile(`SELECT pg_current_wal_lsn.*;`)
 	// routedColumn matches the settings of the router that name a column.
 	routedColumn = regexp.MustCompile(`(?:route\.by\.field|table\.field\.event\.\w+)=(\w+)|(\w+):header:`)
 )
 
-// TestDebeziumPublication reads the guide's publication as Debezium would, but without Debezium.
-func TestDebeziumPublication(t *testing.T) {
+const (
+	createSlot = "SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')"
+	dropSlot   = "SELECT pg_drop_replication_slot('debezium')"
+)
+
+// TestDebezium reads the guide's publication as Debezium would, but without Debezium.
+func TestDebezium(t *testing.T) {
 	cluster, err := pgtest.Start(pgtest.Options{Settings: map[string]string{"wal_level": "logical"}})
 	require.NoError(t, err)
 	t.Cleanup(cluster.Stop)
-	db := rig.OpenGorm(t, postgres.Open(cluster.DSN("postgres")), gorm.Config{})
-	require.NoError(t, db.Use(outbox.Plugin{DeleteSent: true}))
+	if cluster.Version() < 14_00_00 {
+		t.Skip("the guide requires PostgreSQL 14")
+	}
 	guide := read(t, "../../docs/debezium.md")
 	create := publication.FindStringSubmatch(guide)
 	require.Contains(t, guide, "publication.name="+create[1]+"\n")
-	rig.Exec(t, db, create[0])
-	rig.Exec(t, db, "SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
 
+	for name, test := range map[string]func(*testing.T, *gorm.DB, string){
+		"columns": testRoutedColumns, "order": testPublishedOrder, "heartbeat": testHeartbeat,
+		"lost slot": testLostSlot,
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := rig.OpenGorm(t, postgres.Open(cluster.CreateDatabase(t)), gorm.Config{})
+			require.NoError(t, db.Use(outbox.Plugin{}))
+			rig.Exec(t, db, create[0])
+			rig.Exec(t, db, createSlot)
+			defer rig.Exec(t, db, dropSlot)
+			test(t, db, guide)
+		})
+	}
+}
+
+// acceptAll runs the guide's processor, and returns the number of messages that it marked as sent.
+func acceptAll(t *testing.T, db *gorm.DB) int {
+	accept := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+		return "", nil
+	})
+	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"orders": accept},
+		Retention:  outbox.Retention{Sent: 7 * 24 * time.Hour},
+	})
+	require.NoError(t, err)
+	return processor.ProcessAll(t.Context()).Sent
+}
+
+func testRoutedColumns(t *testing.T, db *gorm.DB, guide string) {
 	placed := outbox.Message{
 		Topic: "orders", Type: "placed", TenantID: "acme", OrderingKey: "order:7", IdempotencyKey: "7",
 		Payload: map[string]int{"order": 7},
@@ -53,17 +88,10 @@ func TestDebeziumPublication(t *testing.T) {
 		return err
 	}))
 
-	accept := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
-		return "", nil
-	})
-	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		Transports: map[string]outbox.Transport{"orders": accept},
-	})
-	require.NoError(t, err)
-	require.Equal(t, 1, processor.ProcessAll(t.Context()).Sent)
-	require.EqualValues(t, 1, rig.Count(t, db, "outbox"), "only the cancelled record is left")
+	require.Equal(t, 1, acceptAll(t, db))
+	rig.Exec(t, db, "DELETE FROM outbox") // as retention does
 
-	rows := published(t, db, create[1])
+	rows, _ := published(t, db, guide)
 	require.Len(t, rows, 2)
 	routed := map[string]string{}
 	for _, match := range routedColumn.FindAllStringSubmatch(guide, -1) {
@@ -76,13 +104,81 @@ func TestDebeziumPublication(t *testing.T) {
 	require.Equal(t, "later", rows[1]["type"], "neither its delay nor Cancel keeps it back")
 }
 
-// published returns the inserted rows in the slot, without their NULLs. It fails on other changes.
-// The format is version 1 of PostgreSQL's logical replication protocol.
-func published(t *testing.T, db *gorm.DB, publication string) (rows []map[string]string) {
+func testPublishedOrder(t *testing.T, db *gorm.DB, guide string) {
+	events := func(order string) (ms []outbox.Message) {
+		for _, kind := range []string{"placed", "paid", "shipped"} {
+			ms = append(ms, outbox.Message{Topic: "orders", Type: kind, OrderingKey: order, IdempotencyKey: order + kind})
+		}
+		return ms
+	}
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		for _, m := range events("order:7") {
+			_, err := outbox.Enqueue(tx, m)
+			require.NoError(t, err)
+		}
+		return nil
+	}))
+	require.Equal(t, []string{"placed", "paid", "shipped"}, publishedTypes(t, db, guide))
+
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.EnqueueAll(tx, events("order:8"))
+		return err
+	}))
+	require.NotEqual(t, []string{"placed", "paid", "shipped"}, publishedTypes(t, db, guide),
+		"EnqueueAll keeps the order, so the guide's warning can go")
+}
+
+func testHeartbeat(t *testing.T, db *gorm.DB, guide string) {
+	rig.Exec(t, db, "CREATE TABLE other AS SELECT generate_series(1, 1000)")
+	require.Positive(t, rig.Scalar[int64](t, db, retainedWAL.FindString(guide)))
+	rows, heartbeats := published(t, db, guide)
+	require.Zero(t, len(rows)+heartbeats, "the connector has no position to confirm")
+
+	require.Regexp(t, `(?m)^heartbeat\.interval\.ms=[1-9]`, guide)
+	rig.Exec(t, db, heartbeatQuery.FindStringSubmatch(guide)[1])
+	_, heartbeats = published(t, db, guide)
+	require.Equal(t, 1, heartbeats)
+}
+
+func testLostSlot(t *testing.T, db *gorm.DB, guide string) {
+	enqueue := func(kind string) { rig.Enqueue(t, db, outbox.Message{Topic: "orders", Type: kind}) }
+	enqueue("read")
+	require.Equal(t, []string{"read"}, publishedTypes(t, db, guide))
+	gapStart := rig.Scalar[time.Time](t, db, "SELECT now()")
+	enqueue("unread")
+	rig.Exec(t, db, dropSlot)
+	enqueue("without a slot")
+	rig.Exec(t, db, createSlot)
+	gapEnd := rig.Scalar[time.Time](t, db, "SELECT now()")
+	enqueue("later")
+	require.Equal(t, 4, acceptAll(t, db))
+	require.Equal(t, []string{"later"}, publishedTypes(t, db, guide))
+
+	resent, err := outbox.SendAgain(db, outbox.RedriveOptions{
+		Filter: outbox.Filter{Topic: "orders", EnqueuedFrom: gapStart, EnqueuedTo: gapEnd},
+	})
+	require.NoError(t, err)
+	require.EqualValues(t, 2, resent)
+	require.Equal(t, []string{"unread", "without a slot"}, publishedTypes(t, db, guide))
+}
+
+func publishedTypes(t *testing.T, db *gorm.DB, guide string) (types []string) {
+	rows, _ := published(t, db, guide)
+	for _, row := range rows {
+		types = append(types, row["type"])
+	}
+	return types
+}
+
+// published consumes the slot. It returns the inserted rows, without their NULLs, and the number of
+// heartbeats, and fails on other changes. The format is version 1 of PostgreSQL's logical
+// replication protocol.
+func published(t *testing.T, db *gorm.DB, guide string) (rows []map[string]string, heartbeats int) {
 	var changes []struct{ Data []byte }
 	rig.Exec(t, db, "CHECKPOINT") // a slot reads only what has been flushed
 	require.NoError(t, db.Raw(`SELECT data FROM pg_logical_slot_get_binary_changes('debezium', NULL, NULL,
-		'proto_version', '1', 'publication_names', ?)`, publication).Scan(&changes).Error)
+		'proto_version', '1', 'publication_names', ?, 'messages', 'true')`,
+		publication.FindStringSubmatch(guide)[1]).Scan(&changes).Error)
 	var columns []string
 	for _, change := range changes {
 		in := bytes.NewBuffer(change.Data[1:])
@@ -109,9 +205,11 @@ func published(t *testing.T, db *gorm.DB, publication string) (rows []map[string
 				}
 			}
 			rows = append(rows, row)
+		case 'M':
+			heartbeats++
 		default:
 			require.Contains(t, "BC", string(kind), "only the begin and the commit of a transaction")
 		}
 	}
-	return rows
+	return rows, heartbeats
 }

@@ -15,23 +15,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var (
-	// namedTest is a test as the documents name it: its folder and a dot, unless it is below tests,
-	// its name, and a part of the contract.
-	namedTest = regexp.MustCompile("`(?:([a-z/]+)\\.)?((?:Test|Fuzz)\\w+)(?:/([a-z ]+))?`")
-	caseRow   = regexp.MustCompile(`(?m)^\| C(\d{2,3}) \|`)
-	caseTest  = regexp.MustCompile(`^TestC(\d{2,3})_`)
-)
+// namedTest is a test as the documents name it: its folder and a dot, unless it is below tests,
+// its name, and a part of the contract.
+var namedTest = regexp.MustCompile("`(?:([a-z/]+)\\.)?((?:Test|Fuzz)\\w+)(?:/([a-z ]+))?`")
 
-// casesFile lists the cases, and the tests of each guarantee.
-const casesFile = "../README.md"
-
-// TestGuaranteesNameTestsThatExist also finds the test of a case that the list does not have.
 func TestGuaranteesNameTestsThatExist(t *testing.T) {
 	known := testsBelow(t, "../..")
 	contract, err := os.ReadFile("../../outboxtest/contract/contract.go")
 	require.NoError(t, err)
-	text, err := os.ReadFile(casesFile)
+	text, err := os.ReadFile("../README.md")
 	require.NoError(t, err)
 	matches := namedTest.FindAllStringSubmatch(string(text), -1)
 	require.NotEmpty(t, matches)
@@ -66,37 +58,6 @@ func below(root string, folders []string) (found []string) {
 		}
 	}
 	return found
-}
-
-// TestCasesHaveTests finds a case without a test, and the test of a case that is not in the list.
-func TestCasesHaveTests(t *testing.T) {
-	text, err := os.ReadFile(casesFile)
-	require.NoError(t, err)
-	rows := map[string]string{}
-	for line := range strings.Lines(string(text)) {
-		row := caseRow.FindStringSubmatch(line)
-		if row == nil {
-			continue
-		}
-		require.NotContains(t, rows, row[1], "two cases have the same number")
-		rows[row[1]] = line
-	}
-	tested := map[string]bool{}
-	for name, folders := range testsBelow(t, "../..") {
-		match := caseTest.FindStringSubmatch(name)
-		if match == nil {
-			continue
-		}
-		here := len(below("tests", folders))
-		require.LessOrEqual(t, here, 1, "tests of the name %s", name)
-		require.Contains(t, rows, match[1], "%s: there is no such case", name)
-		require.True(t, here == 1 || strings.Contains(rows[match[1]], "."+name+"`"),
-			"%s is not below tests, and its case does not name it", name)
-		tested[match[1]] = tested[match[1]] || here == 1
-	}
-	for number, line := range rows {
-		require.True(t, tested[number] || namedTest.MatchString(line), "C%s has no test", number)
-	}
 }
 
 // testsBelow returns the functions in the test files of the repository: the folders of each name.

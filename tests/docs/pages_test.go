@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,6 +26,52 @@ func TestEveryGuideIsShortAndInTheIndex(t *testing.T) {
 			"the index does not link to %s", name)
 		if name != "design.md" {
 			require.LessOrEqual(t, len(strings.Fields(read(t, guide))), maxWords, "words in %s", name)
+		}
+	}
+}
+
+// TestTheMapsMatchTheTree compares the directories that two tables list with those that exist.
+func TestTheMapsMatchTheTree(t *testing.T) {
+	listed := func(document, section string) (names []string) {
+		_, text, _ := strings.Cut(read(t, document), "\n## "+section+"\n")
+		text, _, _ = strings.Cut(text, "\n## ")
+		for _, cell := range regexp.MustCompile("(?m)^\\| `.+?\\|").FindAllString(text, -1) {
+			for _, span := range codeSpan.FindAllString(cell, -1) {
+				names = append(names, filepath.Base(strings.Trim(span, "`")))
+			}
+		}
+		return names
+	}
+	directories := func(parents ...string) (names []string) {
+		for _, parent := range parents {
+			entries, err := os.ReadDir(parent)
+			require.NoError(t, err)
+			for _, entry := range entries {
+				if entry.IsDir() {
+					names = append(names, entry.Name())
+				}
+			}
+		}
+		return names
+	}
+	require.ElementsMatch(t, directories(".."), listed("../README.md", "Directories"))
+	code := listed("../../CONTRIBUTING.md", "Code layout")
+	require.Subset(t, code, directories("../../internal", "../../cmd"))
+	require.Subset(t, directories("../..", "../../internal", "../../cmd"), code)
+}
+
+var goFile = regexp.MustCompile("`([a-z_/]+\\.go)`")
+
+func TestMentionedFilesExist(t *testing.T) {
+	var files strings.Builder
+	for dir, sources := range goSources(t) {
+		for name := range sources {
+			files.WriteString(filepath.ToSlash(filepath.Join(dir, name)) + "\n")
+		}
+	}
+	for _, document := range append(guides(t), "../../CONTRIBUTING.md") {
+		for _, match := range goFile.FindAllStringSubmatch(read(t, document), -1) {
+			assert.True(t, strings.Contains(files.String(), "/"+match[1]+"\n"), "%s: %s", document, match[1])
 		}
 	}
 }

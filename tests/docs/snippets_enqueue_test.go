@@ -81,15 +81,38 @@ func TestGettingStarted(t *testing.T) {
 	require.NoError(t, install())
 	require.NoError(t, placeOrder(t.Context(), db, &Order{ID: 7, Email: "ana@example.com"}))
 
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- deliver(ctx, db) }()
-	rig.Await(t, "the message is sent", func() bool {
-		return rig.Records(t, db)[0].Status == outbox.StatusSent
-	})
-	cancel()
-	require.NoError(t, <-done)
+	deliverUntil := func(what string, holds func() bool) {
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- deliver(ctx, db) }()
+		rig.Await(t, what, holds)
+		cancel()
+		require.NoError(t, <-done)
+	}
+	deliverUntil("the message is sent", func() bool { return rig.Records(t, db)[0].Status == outbox.StatusSent })
 	require.Equal(t, "ana@example.com/7", *rig.Records(t, db)[0].ExternalID)
+
+	rig.Exec(t, db, `UPDATE outbox SET sent_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', '-31 days'),
+		created_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', '-31 days')`)
+	deliverUntil("retention deletes it", func() bool { return rig.Count(t, db, "outbox") == 0 })
+}
+
+func TestEnqueueing(t *testing.T) {
+	db := installed(t)
+	err := db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "orders", Payload: map[string]any{"id": 7}})
+		return err
+	})
+	require.NoError(t, err)
+	outboxtest.RequireEnqueued(t, db, outboxtest.Match{Topic: "orders", Payload: map[string]int{"id": 7}})
+}
+
+func TestTheStoredFormOfBytes(t *testing.T) {
+	db := installed(t)
+	rig.Enqueue(t, db, outbox.Message{
+		Topic: "orders", Payload: outbox.Bytes{ContentType: "application/x-protobuf", Data: []byte{8, 0x96, 1}},
+	})
+	require.JSONEq(t, blocks(t, "../../docs/binary-payloads.md", "json")[0], string(rig.Records(t, db)[0].Payload))
 }
 
 // installed returns a database with the default outbox.
@@ -116,6 +139,24 @@ func scheduleReminder(tx *gorm.DB) error {
 func cancelReminder(tx *gorm.DB) error {
 	_, err := outbox.Cancel(tx, outbox.Filter{IdempotencyKey: "reminder:invoice-17"})
 	return err
+}
+
+func cancelClaimedReminder(db *gorm.DB) error {
+	_, err := outbox.CancelAll(db, outbox.CancelOptions{
+		Filter: outbox.Filter{IdempotencyKey: "reminder:invoice-17"},
+	})
+	return err
+}
+
+func TestCancellingAfterTheCommit(t *testing.T) {
+	db := installed(t)
+	require.NoError(t, db.Transaction(scheduleReminder))
+	rig.Exec(t, db, "UPDATE outbox SET status = 'processing', attempts = 1, lease_token = 'token', "+
+		"lease_owner = 'gone', leased_until = '2020-01-01 00:00:00'")
+	require.NoError(t, db.Transaction(cancelReminder))
+	require.Equal(t, outbox.StatusProcessing, rig.Records(t, db)[0].Status)
+	require.NoError(t, cancelClaimedReminder(db))
+	require.Equal(t, outbox.StatusCancelled, rig.Records(t, db)[0].Status)
 }
 
 func TestSendingTomorrow(t *testing.T) {

@@ -1,16 +1,112 @@
 package docs
 
 import (
+	"maps"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
+
+// sqlTests has the test that runs each SQL block of the guides, by the block's first words.
+var sqlTests = map[string]string{
+	"INSERT INTO outbox":                       "TestDocumentedInsertIsDelivered",
+	"CREATE INDEX CONCURRENTLY outbox_message": "TestIndexesForSearches",
+	"ALTER TABLE outbox ADD INDEX":             "TestIndexForScheduledKeys",
+	"GRANT SELECT, INSERT, UPDATE, DELETE":     "TestOneRoleRunsEveryFeature",
+	"-- Enqueues messages.":                    "TestRolesForEachTaskRunEveryFeature",
+	"-- The application enqueues with Replace": "TestRolesForEachTaskRunEveryFeature",
+	"SELECT c.id FROM outbox c":                "TestTheQueryFindsCopiesThatAnErasureLeft",
+	"CREATE PUBLICATION":                       "TestDebezium",
+	"SELECT pg_current_wal_lsn":                "TestDebezium",
+}
+
+func TestEverySQLBlockIsRun(t *testing.T) {
+	known := testsBelow(t, "..")
+	unused := maps.Clone(sqlTests)
+	for _, guide := range guides(t) {
+		for _, block := range blocks(t, guide, "sql") {
+			run := strings.Contains(block, "citus_schema_distribute") // needs a Citus cluster
+			for start, test := range sqlTests {
+				if strings.HasPrefix(block, start) {
+					run = len(known[test]) > 0
+					delete(unused, start)
+				}
+			}
+			assert.True(t, run, "no test in sqlTests runs this block of %s:\n%s", guide, block)
+		}
+	}
+	assert.Empty(t, unused, "blocks that are in no guide")
+}
+
+func TestTheQueryFindsCopiesThatAnErasureLeft(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		for _, name := range []string{"ada", "bea"} {
+			f := outbox.Filter{Recipient: name + "@example.com"}
+			rig.Enqueue(t, db, outbox.Message{Topic: "email", Type: "receipt", Recipient: f.Recipient})
+			rig.Drain(t, db, &rig.Mailbox{})
+			_, err := outbox.SendAgain(db, outbox.RedriveOptions{Filter: f, NewRecipient: name + "@work.example"})
+			require.NoError(t, err)
+		}
+		// Release 0.3 erased only the original.
+		rig.Exec(t, db, "UPDATE outbox SET recipient = '', redacted_at = created_at WHERE recipient = 'ada@example.com'")
+		var ids []int64
+		query := strings.TrimSpace(blocks(t, "../../docs/personal-data.md", "sql")[0])
+		require.NoError(t, db.Raw(query).Scan(&ids).Error)
+		require.Len(t, ids, 1)
+		_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{IDs: ids}})
+		require.NoError(t, err)
+		var left []string
+		require.NoError(t, db.Table("outbox").Where("recipient <> ''").Order("id").Pluck("recipient", &left).Error)
+		require.Equal(t, []string{"bea@example.com", "bea@work.example"}, left)
+	})
+}
+
+func TestIndexesForSearches(t *testing.T) {
+	forMySQL := strings.NewReplacer(
+		"(recipient,", "(recipient(190),", " CONCURRENTLY", "", " WHERE ordering_key IS NOT NULL", "")
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		for statement := range strings.Lines(blocks(t, "../../docs/admin.md", "sql")[0]) {
+			switch db.Name() {
+			case "mysql":
+				statement = forMySQL.Replace(statement)
+			case "sqlite":
+				statement = strings.Replace(statement, " CONCURRENTLY", "", 1)
+			}
+			rig.Exec(t, db, statement)
+		}
+		for _, index := range []string{"outbox_message", "outbox_recipient", "outbox_ordering"} {
+			require.True(t, db.Migrator().HasIndex("outbox", index), index)
+		}
+	})
+}
+
+// The guide's statement for MySQL must create the index that a worker looks for.
+func TestIndexForScheduledKeys(t *testing.T) {
+	s, err := store.New("mysql", store.Options{
+		Table: "outbox", TenantName: "tenant_id", TenantType: "text", Record: outbox.Record{},
+	})
+	require.NoError(t, err)
+	for _, dialector := range []gorm.Dialector{rig.MySQL(t), rig.MariaDB(t)} {
+		db := rig.OpenGorm(t, dialector, gorm.Config{})
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		lacksIndex := func() bool {
+			create, err := s.On(db).LacksDueIndex(t.Context(), true)
+			require.NoError(t, err)
+			return create != ""
+		}
+		require.True(t, lacksIndex())
+		rig.Exec(t, db, blocks(t, "../../docs/ordering.md", "sql")[0])
+		require.False(t, lacksIndex())
+	}
+}
 
 // insertStatement is in programs and triggers of users, so it must work with every later release.
 const insertStatement = `INSERT INTO outbox (topic, type, recipient, payload, message_id, replaces,

@@ -64,7 +64,7 @@ func requireAfter(t *testing.T, began time.Time, d time.Duration, at time.Time) 
 	require.WithinRange(t, at, began.Add(d-time.Second), time.Now().Add(d+time.Second))
 }
 
-func TestC22_AWrongClockNeitherDelaysNorHurries(t *testing.T) {
+func TestAWrongClockNeitherDelaysNorHurries(t *testing.T) {
 	eachWrongClock(t, func(t *testing.T, db *gorm.DB, wrong func(func(*testing.T, *gorm.DB))) {
 		began := time.Now()
 		wrong(func(t *testing.T, db *gorm.DB) {
@@ -82,7 +82,7 @@ func TestC22_AWrongClockNeitherDelaysNorHurries(t *testing.T) {
 	})
 }
 
-func TestC22_AWrongClockNeitherTakesNorShortensALease(t *testing.T) {
+func TestAWrongClockNeitherTakesNorShortensALease(t *testing.T) {
 	const lease, backoff = 10 * time.Minute, 5 * time.Minute
 	// attempt calls during while a processor holds the lease of a message, which then fails.
 	attempt := func(t *testing.T, db *gorm.DB, during func()) {
@@ -117,7 +117,8 @@ func TestC22_AWrongClockNeitherTakesNorShortensALease(t *testing.T) {
 	})
 }
 
-func TestC144_AWrongClockChangesNoHold(t *testing.T) {
+// The end of a hold comes from the database's clock, not from that of the process that causes it.
+func TestAWrongClockChangesNoHold(t *testing.T) {
 	full := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
 		return "", policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: 10 * time.Minute}
 	})
@@ -153,7 +154,7 @@ func TestC144_AWrongClockChangesNoHold(t *testing.T) {
 
 // Times count from the call, and not from the begin of the transaction of the caller, which may be
 // long ago.
-func TestC22_TimesCountFromTheCall(t *testing.T) {
+func TestTimesCountFromTheCall(t *testing.T) {
 	db := rig.NewPostgres(t, gorm.Config{})
 	tx := rig.Begin(t, db)
 	require.NoError(t, tx.Exec("SELECT pg_sleep(0.3)").Error)
@@ -176,8 +177,8 @@ func TestC22_TimesCountFromTheCall(t *testing.T) {
 }
 
 // No parameter is an instant, with two exceptions: the time that the app schedules for, and the
-// floor of a claim, which came from the database.
-func TestC22_NoStatementCarriesAClientsTime(t *testing.T) {
+// cursor of a claim, which came from the database.
+func TestNoStatementCarriesAClientsTime(t *testing.T) {
 	// The fake clock also keeps a slow statement from making the worker estimate the database's time.
 	dsn := rig.CreateDatabase(t)
 	withClock(t, 10*time.Minute, func(t *testing.T) { noStatementCarriesAClientsTime(t, dsn) })
@@ -216,7 +217,7 @@ func noStatementCarriesAClientsTime(t *testing.T, dsn string) {
 	require.NoError(t, p.Run(ctx))
 	require.EqualValues(t, 25, attempts.Load())
 
-	statements, floors := log.Take(), 0
+	statements, cursors := log.Take(), 0
 	due := map[int64]bool{}
 	for _, r := range rig.Records(t, db) {
 		due[r.DueAt.UnixMicro()] = true
@@ -224,12 +225,12 @@ func noStatementCarriesAClientsTime(t *testing.T, dsn string) {
 	for _, s := range statements {
 		require.NotRegexp(t, dateLike, s.SQL)
 		for _, arg := range s.Args {
-			if floor, ok := arg.(time.Time); ok && strings.Contains(s.SQL, "due_at >= ") {
-				if floor.IsZero() { // a claim from the beginning
+			if cursor, ok := arg.(time.Time); ok && strings.Contains(s.SQL, "due_at >= ") {
+				if cursor.IsZero() { // a claim from the beginning
 					continue
 				}
-				floors++
-				require.True(t, due[floor.UnixMicro()], "the floor %v is no record's due time", floor)
+				cursors++
+				require.True(t, due[cursor.UnixMicro()], "the cursor %v is no record's due time", cursor)
 				continue
 			}
 			if at, ok := arg.(time.Time); !ok || !at.Equal(scheduled.ScheduledFor.Truncate(time.Microsecond)) {
@@ -237,7 +238,7 @@ func noStatementCarriesAClientsTime(t *testing.T, dsn string) {
 			}
 		}
 	}
-	require.Positive(t, floors, "the run was to have claims with a floor")
+	require.Positive(t, cursors, "the run was to have claims with a cursor")
 }
 
 var dateLike = regexp.MustCompile(`\d{4}-\d{2}-\d{2}`)
@@ -340,7 +341,7 @@ func zoneDrain(db *gorm.DB, box *rig.Mailbox, transport outbox.Transport) string
 	return strings.Join(told, ", ")
 }
 
-func TestC23_TimeZonesDoNotMatter(t *testing.T) {
+func TestTimeZonesDoNotMatter(t *testing.T) {
 	t.Run("postgres", func(t *testing.T) {
 		t.Parallel() // with its twin: they do nothing but wait
 		db := rig.NewPostgres(t, gorm.Config{})
@@ -392,7 +393,7 @@ func zones(t *testing.T, db *gorm.DB, dsn string) {
 	require.WithinRange(t, time.Now(), began.Add(5*time.Second), claimed.Add(7*time.Second))
 }
 
-func TestC23_EveryTimeColumnHasATimeZone(t *testing.T) {
+func TestEveryTimeColumnHasATimeZone(t *testing.T) {
 	db := rig.NewPostgres(t, gorm.Config{})
 	var types []string
 	require.NoError(t, db.Raw(`SELECT DISTINCT data_type FROM information_schema.columns

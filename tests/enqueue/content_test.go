@@ -33,7 +33,7 @@ func nested(depth int) json.RawMessage {
 	return json.RawMessage(strings.Repeat(`[`, depth) + `1` + strings.Repeat(`]`, depth))
 }
 
-func TestC19_AwkwardContentComesBackAsItWas(t *testing.T) {
+func TestAwkwardContentComesBackAsItWas(t *testing.T) {
 	const text = "quotes ' \" \\ ? $1 @name %s {now} \t\n\u200b\ufeff\U0001f600 é"
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		var messages []outbox.Message

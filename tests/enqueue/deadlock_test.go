@@ -17,7 +17,7 @@ import (
 
 // Two calls of EnqueueAll with the same keys in opposite orders never deadlock. Each locks the keys
 // in one order, whatever the order of its messages, also across the statements of a long call.
-func TestC69_CallsWithTheSameKeysNeverDeadlock(t *testing.T) {
+func TestCallsWithTheSameKeysNeverDeadlock(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ pairs, keys int }{{50, 100}, {4, 2500}} {
 		t.Run(fmt.Sprint(tt.keys, " keys"), func(t *testing.T) {
@@ -79,7 +79,7 @@ func enqueueAtOnce(r *rig.Rig, calls ...[]outbox.Message) []error {
 
 // The same holds where a part of the keys is free, a part belongs to cancelled records, and a part
 // to pending ones.
-func TestC121_CallsThatTakeOverTheSameKeysNeverDeadlock(t *testing.T) {
+func TestCallsThatTakeOverTheSameKeysNeverDeadlock(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	for pair := range 30 {
@@ -121,7 +121,7 @@ func cancelEveryThird(r *rig.Rig, messages []outbox.Message) (n int) {
 // A call of several statements takes keys over after the last of them. Here a short call has
 // inserted a key that the long one inserts in its second statement, and then needs the key of a
 // cancelled record that the long one has met in its first.
-func TestC121_ALongCallTakesKeysOverLast(t *testing.T) {
+func TestALongCallTakesKeysOverLast(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	keyed := func(key string, i int) outbox.Message {
@@ -153,7 +153,7 @@ func TestC121_ALongCallTakesKeysOverLast(t *testing.T) {
 }
 
 // A purge would lock the records of the keys in the order of their ids.
-func TestC121_APurgeDoesNotWaitForACallThatTakesKeysOver(t *testing.T) {
+func TestAPurgeDoesNotWaitForACallThatTakesKeysOver(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	messages := tenantsMessages("key", 2)
@@ -163,16 +163,22 @@ func TestC121_APurgeDoesNotWaitForACallThatTakesKeysOver(t *testing.T) {
 		return err
 	}))
 	tx := rig.Begin(t, r.DB)
-	for i, want := range []int64{1, 0} { // the second record is locked, then the first is gone
-		receipt, err := outbox.Enqueue(tx, messages[1-i])
+	takeOver := func(m outbox.Message) {
+		receipt, err := outbox.Enqueue(tx, m)
 		require.NoError(t, err)
 		require.True(t, receipt.New)
-		ctx, cancel := context.WithTimeout(t.Context(), rig.Patience)
-		defer cancel()
-		purged, err := outbox.Purge(r.DB.WithContext(ctx), outbox.PurgeOptions{Before: time.Now().Add(time.Hour)})
-		require.NoError(t, err)
-		require.Equal(t, want, purged)
 	}
-	require.NoError(t, tx.Commit().Error)
+	takeOver(messages[1])
+	rest := sync.OnceFunc(func() { // the second record is locked, and the first is gone
+		takeOver(messages[0])
+		require.NoError(t, tx.Commit().Error)
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), rig.Patience)
+	defer cancel()
+	purged, err := outbox.Purge(r.DB.WithContext(ctx), outbox.PurgeOptions{
+		Before: time.Now().Add(time.Hour), Progress: func(int64) { rest() },
+	})
+	require.NoError(t, err)
+	require.EqualValues(t, 2, purged)
 	require.Equal(t, 2, r.Count("status = 'pending'"))
 }

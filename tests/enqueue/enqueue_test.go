@@ -19,7 +19,9 @@ import (
 	"gorm.io/gorm/clause"
 )
 
-func TestC04_LostReplyToCommit(t *testing.T) {
+// If the reply to COMMIT is lost, the application runs its transaction again. The repeated key must
+// not be an error, and there must be one message.
+func TestLostReplyToCommit(t *testing.T) {
 	dsn, err := url.Parse(rig.CreateDatabase(t))
 	require.NoError(t, err)
 	direct := rig.OpenGorm(t, postgres.Open(dsn.String()), gorm.Config{})
@@ -71,7 +73,9 @@ func TestC04_LostReplyToCommit(t *testing.T) {
 	require.Equal(t, first.MessageID, box.Deliveries()[0].MessageID)
 }
 
-func TestC06_TheSecondCallerWaitsForTheFirst(t *testing.T) {
+// ON CONFLICT DO NOTHING alone is not enough: only a second statement sees the row that the other
+// transaction has committed.
+func TestTheSecondCallerWaitsForTheFirst(t *testing.T) {
 	for _, commits := range []bool{true, false} {
 		t.Run(fmt.Sprintf("first commits=%t", commits), func(t *testing.T) {
 			db := rig.NewPostgres(t, gorm.Config{})

@@ -21,9 +21,9 @@ type handleCase struct {
 	with   func(t *testing.T, db *gorm.DB, try func(tx *gorm.DB))
 }
 
-// TestC01_Handles tries every kind of handle under every configuration that changes how GORM wraps
+// TestEveryKindOfHandle tries every kind of handle under every configuration that changes how GORM wraps
 // the connection.
-func TestC01_Handles(t *testing.T) {
+func TestEveryKindOfHandle(t *testing.T) {
 	configs := map[string]gorm.Config{
 		"default":                  {},
 		"PrepareStmt":              {PrepareStmt: true},
@@ -288,7 +288,7 @@ func (*shardPool) Commit() error                                                
 func (*shardPool) Rollback() error                                                  { return nil }
 
 // GORM is opened over a connection that is a transaction already, or only looks like one.
-func TestC01_HandlesOverForeignPools(t *testing.T) {
+func TestHandlesOverForeignPools(t *testing.T) {
 	over := func(t *testing.T, pool gorm.ConnPool, cfg gorm.Config) *gorm.DB {
 		cfg.Logger, cfg.DisableAutomaticPing = logger.Discard, true
 		db, err := gorm.Open(postgres.New(postgres.Config{Conn: pool}), &cfg)
@@ -342,7 +342,7 @@ func TestC01_HandlesOverForeignPools(t *testing.T) {
 }
 
 // The clauses, settings and errors of the handle are as before the call.
-func TestC01_TheHandleStaysTheCallers(t *testing.T) {
+func TestTheHandleStaysTheCallers(t *testing.T) {
 	for _, prepared := range []bool{false, true} {
 		t.Run(fmt.Sprintf("PrepareStmt=%t", prepared), func(t *testing.T) {
 			rig.EachEngine(t, gorm.Config{PrepareStmt: prepared}, leavesTheHandleAlone)

@@ -10,7 +10,8 @@ import (
 	"gorm.io/gorm"
 )
 
-func TestC33_ALowerIDThatCommitsLaterIsDeliveredNextRound(t *testing.T) {
+// A worker that remembered the last ID would miss this message.
+func TestALowerIDThatCommitsLaterIsDeliveredNextRound(t *testing.T) {
 	db := rig.NewPostgres(t, gorm.Config{})
 	t1 := rig.Begin(t, db)
 	low, err := outbox.Enqueue(t1, rig.Mail("low"))
@@ -28,7 +29,7 @@ func TestC33_ALowerIDThatCommitsLaterIsDeliveredNextRound(t *testing.T) {
 
 // During a backlog, Run claims from the due time that it has reached. A message with an earlier one
 // that commits later is delivered too.
-func TestC33_ALateCommitBelowTheFloorIsDelivered(t *testing.T) {
+func TestALateCommitBelowTheFloorIsDelivered(t *testing.T) {
 	db := rig.NewPostgres(t, gorm.Config{})
 	t1 := rig.Begin(t, db)
 	_, err := outbox.Enqueue(t1, rig.Mail("low"))
@@ -59,7 +60,7 @@ func TestC33_ALateCommitBelowTheFloorIsDelivered(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- p.Run(ctx) }()
-	rig.Wait(t, "the floor is passed", reached)
+	rig.Wait(t, "the cursor is passed", reached)
 	require.NoError(t, t1.Commit().Error)
 	rig.Wait(t, "the late message", low)
 	stop()

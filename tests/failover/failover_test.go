@@ -112,7 +112,7 @@ func deliver(t *testing.T, app, db *gorm.DB) {
 }
 
 // The old primary has become a standby, and its sessions survive. The pool would hand them out again.
-func TestC78_SessionsThatBecameReadOnlyAreLeft(t *testing.T) {
+func TestSessionsThatBecameReadOnlyAreLeft(t *testing.T) {
 	eachEngine(t, func(t *testing.T, e engine) {
 		app, _ := use(t, e.open(e.dsn))
 		db, pool := use(t, e.open(e.dsn))
@@ -125,7 +125,7 @@ func TestC78_SessionsThatBecameReadOnlyAreLeft(t *testing.T) {
 }
 
 // A pgxpool below GORM keeps the sessions itself.
-func TestC78_SessionsOfAPgxpoolAreLeft(t *testing.T) {
+func TestSessionsOfAPgxpoolAreLeft(t *testing.T) {
 	dsn := rig.CreateDatabase(t)
 	app, _ := use(t, postgres.Open(dsn))
 	inner, err := pgxpool.New(t.Context(), dsn+"&pool_max_conns=8")
@@ -146,7 +146,7 @@ func TestC78_SessionsOfAPgxpoolAreLeft(t *testing.T) {
 }
 
 // A firewall has forgotten the idle connections. Trying one after the other would take minutes.
-func TestC246_ConnectionsThatDoNotAnswerAreLeft(t *testing.T) {
+func TestConnectionsThatDoNotAnswerAreLeft(t *testing.T) {
 	eachEngine(t, func(t *testing.T, e engine) {
 		network, err := proxy.New(e.addr)
 		require.NoError(t, err)
@@ -160,7 +160,7 @@ func TestC246_ConnectionsThatDoNotAnswerAreLeft(t *testing.T) {
 }
 
 // The host of a worker vanishes during a claim, and the server does not notice.
-func TestC249_TheLocksOfAVanishedWorkerEnd(t *testing.T) {
+func TestTheLocksOfAVanishedWorkerEnd(t *testing.T) {
 	eachEngine(t, func(t *testing.T, e engine) {
 		t.Parallel()
 		network, err := proxy.New(e.addr)

@@ -2,6 +2,7 @@
 package install
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,35 +17,43 @@ var modules = []string{
 	outbox + "/transports/kafka", outbox + "/transports/nats", outbox + "/transports/watermill",
 }
 
-// TestInstall installs the modules as scripts/release.sh publishes this checkout: first from the
-// repository, then as a proxy serves them.
+// TestInstall installs the modules of this checkout: first from a repository without tags, then as
+// a proxy serves them after the release workflow has run.
 func TestInstall(t *testing.T) {
 	t.Parallel()
 	r := newRepository(t)
-	r.release("--main")
+	r.run("scripts/release.sh", "--main")
 	u := newUser(t, r)
-	install(u, "@main")
+	install(u, "@latest")
 
 	// A module needs something new of the core, from the same commit.
 	r.write("next.go", "package outbox\n\n// Next is new.\nconst Next = 1\n")
 	r.write("dashboard/next.go", "package dashboard\n\nimport \""+outbox+"\"\n\nvar _ = outbox.Next\n")
+	r.write("CHANGELOG.md", "## 1.0.0 - unreleased\n\nWhat is new.\n\n## 0.9.0\n\nWhat is old.\n")
 	r.commit()
-	r.release("v0.1.0")
-	u.run("go", "get", outbox+"/dashboard@main")
+	publish(t, r, "1.0.0")
+	u.run("go", "get", outbox+"/dashboard@v1.0.0")
 	u.run("go", "build", outbox+"/dashboard")
-	u.run("go", "get", outbox+"@main")
+	u.run("go", "get", outbox+"@v1.0.0")
 	u.run("go", "build")
 
 	for _, module := range append(modules, outbox, outbox+"/cmd/outbox") {
-		u.run("go", "mod", "download", module+"@v0.1.0")
+		u.run("go", "mod", "download", module+"@v1.0.0")
 	}
-	install(u.newProgram(u.moveToProxy()...), "@latest")
+	u = u.newProgram(u.moveToProxy()...)
+	install(u, "@v1.0.0")
+	for _, module := range append(modules, outbox) {
+		require.Equal(t, module+" v1.0.0", u.run("go", "list", "-m", module))
+	}
+	require.Equal(t, "outbox v1.0.0", u.run("bin/outbox", "version"))
+	require.Contains(t, u.run("bin/outbox", "workers", "--dsn", "shop.db", "--json"), `"v1.0.0"`)
 }
 
 // install takes the steps of README: the quick start, then each separate module, then the command.
 func install(u user, version string) {
 	u.run("go", "get", outbox+version)
-	u.write("main.go", read(u.t, "example/quickstart/main.go"))
+	quickStart := read(u.t, "example/quickstart/main.go")
+	u.write("main.go", strings.Replace(quickStart, "file:/shop?vfs=memdb", "shop.db", 1))
 	drivers := []string{"gorm.io/driver/mysql", "gorm.io/driver/postgres"}
 	u.write("drivers.go", imports(drivers))
 	u.run("go", "mod", "tidy")

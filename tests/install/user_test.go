@@ -30,6 +30,12 @@ func (f folder) write(name, content string) {
 // run fails the test if the command fails, and returns what it has printed.
 func (f folder) run(name string, args ...string) string {
 	f.t.Helper()
+	output, err := f.try(name, args...)
+	require.NoError(f.t, err, "%s %s: %s", name, strings.Join(args, " "), output)
+	return output
+}
+
+func (f folder) try(name string, args ...string) (string, error) {
 	if strings.Contains(name, "/") {
 		name = filepath.Join(f.dir, name)
 	}
@@ -37,8 +43,7 @@ func (f folder) run(name string, args ...string) string {
 	command.Dir = f.dir
 	command.Env = append(os.Environ(), f.env...)
 	output, err := command.CombinedOutput()
-	require.NoError(f.t, err, "%s %s: %s", name, strings.Join(args, " "), output)
-	return strings.TrimSpace(string(output))
+	return strings.TrimSpace(string(output)), err
 }
 
 // user is somebody with a new program, who has never installed the outbox.
@@ -58,6 +63,7 @@ func newUser(t *testing.T, r repository) user {
 	u.env = []string{
 		"GIT_CONFIG_GLOBAL=" + r.gitConfig(), "GOMODCACHE=" + u.cache, "GOWORK=", "GOSUMDB=off",
 		"GOPROXY=" + u.proxy, "GONOPROXY=" + outbox,
+		"CGO_ENABLED=0",                 // like the released builds, whose packages it shares
 		"GOFLAGS=-modcacherw -trimpath", // so that the next run finds in the cache what this one builds
 	}
 	return u.newProgram()
@@ -97,7 +103,7 @@ func (u user) moveToProxy() (env []string) {
 	downloaded := filepath.Join(u.cache, "cache/download", owner)
 	require.NoError(u.t, os.Rename(downloaded, filepath.Join(proxy, owner)))
 	require.NoError(u.t, os.RemoveAll(filepath.Join(u.cache, owner)))
-	return []string{"GOPROXY=file://" + proxy + "," + u.proxy, "GONOPROXY=none"}
+	return []string{"GOPROXY=file://" + proxy + "," + u.proxy, "GONOPROXY=", "GOPRIVATE="}
 }
 
 // repository is a new one with the files of the checkout, which may be without history.
@@ -131,8 +137,6 @@ func (r repository) commit() {
 	r.run("git", "add", "--all")
 	r.run("git", "commit", "--quiet", "--message=test")
 }
-
-func (r repository) release(version string) { r.run("scripts/release.sh", version) }
 
 // gitConfig returns a configuration in which this repository is the published one.
 func (r repository) gitConfig() (path string) {

@@ -63,9 +63,9 @@ func TestIsolation_AClaimThatIsRefusedTakesNothing(t *testing.T) {
 	})
 }
 
-// Purge meets a record that the app is writing. It returns the error of the database, and works
-// when it is called again.
-func TestIsolation_PurgeSaysThatItWasRefused(t *testing.T) {
+// Purge meets a record that the app is writing. It deletes the others, and that one once the app has
+// committed.
+func TestIsolation_PurgeReturnsToALockedRecord(t *testing.T) {
 	t.Parallel()
 	eachWorkerLevel(t, func(r *rig.Rig, level rig.Option) {
 		receipts := r.Enqueue(3, outbox.Message{})
@@ -76,18 +76,15 @@ func TestIsolation_PurgeSaysThatItWasRefused(t *testing.T) {
 		require.NoError(r, err)
 		require.True(r, found)
 		strict := r.Open(level)
-		result := make(chan error, 1)
-		go func() {
-			_, err := outbox.Purge(strict, everything)
-			result <- err
-		}()
-		rig.WaitsForLock(r, r.DB)
-		require.NoError(r, app.Commit().Error)
-
-		require.Equal(r, "40001", rig.SQLState(rig.Wait(r, "the purge", result)))
+		everything.Progress = func(done int64) {
+			if done == 2 {
+				require.NoError(r, app.Commit().Error)
+			}
+		}
 		n, err := outbox.Purge(strict, everything)
 		require.NoError(r, err)
 		require.EqualValues(r, 3, n)
+		require.Zero(r, r.Count("true"))
 	})
 }
 

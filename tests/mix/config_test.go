@@ -1,6 +1,7 @@
 package mix
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
@@ -20,12 +21,13 @@ type config struct {
 	Seed        uint64
 	Disturbance string
 	Engine      string
-	SlowTable   bool // see slowLatency
+	SlowTable   bool // see virtual.SlowLatency
 
 	// The plugin and the processors.
 	Fair, DeleteSent, Retention bool
 	Processes                   int
-	Scheduler                   bool // each process calls ProcessAll of a new processor, instead of Run
+	Scheduler                   bool // each process calls ProcessAll instead of Run
+	Jobs                        bool // each call of ProcessAll has a new processor
 	Deploys                     bool // processors are stopped and replaced every few seconds
 	WakeUps                     bool // the first process also enqueues
 	Senders, ClaimSize          int
@@ -44,12 +46,15 @@ type config struct {
 	OwnIDs, Route, Replace, Bytes bool // see features_test.go
 	Keys                          bool // most of the regular messages have ordering keys
 	Scheduled                     bool // the regular messages are all enqueued first, each for its time
+	Backlog                       int  // the number of messages in the backlog
 	BacklogKeys                   int  // the number of ordering keys in the backlog
 	OneTenant                     bool // the backlog has a tenant of its own, instead of those of the regular messages
 	Huge                          bool // a paused backlog exceeds the 1,000 records or keys that one claim reads
 	CallTime                      time.Duration
-	WholeCalls                    bool   // the provider refuses a whole call because of one message
-	Poison                        string // what a poison payload causes
+	Hang                          time.Duration // the Timeout, if messages hang
+	Requests                      int           // that the provider accepts in each second; 0: no limit
+	WholeCalls                    bool          // the provider refuses a whole call because of one message
+	Poison                        string        // what a poison payload causes
 }
 
 // pick draws one of the values. Each name has its own random numbers, so a new setting leaves the
@@ -62,6 +67,7 @@ func pick[T any](seed uint64, name string, values ...T) T {
 
 func draw(seed uint64) config {
 	oneIn := func(n int, name string) bool { return pick(seed, name, append(make([]bool, n-1), true)...) }
+	round := seed / uint64(len(disturbances))
 	c := config{
 		Seed:        seed,
 		Disturbance: disturbances[seed%uint64(len(disturbances))].name,
@@ -69,8 +75,8 @@ func draw(seed uint64) config {
 		SlowTable:   oneIn(3, "slow table"),
 
 		Fair: oneIn(3, "fair"), DeleteSent: oneIn(5, "delete sent"), Retention: oneIn(4, "retention"),
-		Processes: pick(seed, "processes", 1, 1, 2),
-		Scheduler: oneIn(3, "scheduler"), Deploys: oneIn(4, "deploys"), WakeUps: oneIn(4, "wake-ups"),
+		Processes: pick(seed, "processes", 1, 1, 2, 3),
+		Scheduler: round%2 == 1, Jobs: !oneIn(3, "same processor"), Deploys: oneIn(4, "deploys"), WakeUps: oneIn(4, "wake-ups"),
 		Senders: pick(seed, "senders", 3, 8), ClaimSize: pick(seed, "claim size", 0, 0, 0, 16),
 
 		AtMostOnce: oneIn(4, "at most once"), Block: oneIn(3, "block"),
@@ -85,17 +91,23 @@ func draw(seed uint64) config {
 		Bytes: oneIn(3, "bytes"),
 
 		Keys: !oneIn(3, "keys"), Scheduled: oneIn(2, "scheduled"), Huge: oneIn(2, "huge"),
-		BacklogKeys: pick(seed, "backlog keys", 0, 0, 4, backlogSize/2),
-		OneTenant:   oneIn(3, "one tenant"),
-		CallTime:    pick(seed, "call time", 10*time.Millisecond, 200*time.Millisecond),
-		Poison:      pick(seed, "poison", "panic", "error", "500"),
+		Backlog: 120, BacklogKeys: pick(seed, "backlog keys", 0, 0, 4, 60),
+		OneTenant: oneIn(3, "one tenant"),
+		CallTime:  pick(seed, "call time", 10*time.Millisecond, 200*time.Millisecond),
+		Poison:    pick(seed, "poison", "panic", "error", "500"),
 	}
-	if oneIn(8, "other engine") { // they take several times the CPU time
+	if seed >= shortSeeds && oneIn(6, "other engine") { // they take several times the CPU time
 		c.Engine = pick(seed, "engine", "sqlite", "mariadb", "mysql")
 	}
 	if c.Batch > 0 {
 		c.BatchWait = pick(seed, "batch wait", 0, 100*time.Millisecond)
 		c.Keyed, c.Group, c.WholeCalls = oneIn(3, "keyed"), oneIn(3, "group"), oneIn(3, "whole calls")
+	}
+	if seed < shortSeeds {
+		c.Processes = 2
+	}
+	if seed < shortSeeds || oneIn(4, "focus") {
+		c.focus()
 	}
 	if adjust := c.disturbance().adjust; adjust != nil {
 		adjust(&c)
@@ -103,15 +115,31 @@ func draw(seed uint64) config {
 	return c
 }
 
+// focus sets what makes the disturbance hurt most, and leaves out what would loosen the bounds.
+func (c *config) focus() {
+	if focus := c.disturbance().focus; focus != nil {
+		c.SlowTable, c.Deploys, c.AtMostOnce = false, false, false
+		c.PerTenant, c.ClaimSize, c.Rate = 0, 0, policy.Rate{}
+		focus(c)
+	}
+}
+
+// batches sets the size of batches without keys or groups; 0: no batches.
+func (c *config) batches(size int) {
+	c.Batch, c.BatchWait = size, 0
+	c.Keyed, c.Group, c.WholeCalls = false, false, false
+}
+
 const (
 	topic      = "events"
 	otherTopic = "other" // never disturbed; shares the senders unless the first has its own
 
-	poll     = time.Second
-	interval = 2 * time.Second // between two calls of ProcessAll
-	lease    = 90 * time.Second
-	cooldown = 2 * time.Second // the longest of the breaker
-	backoff  = 3 * time.Second // the longest, with jitter
+	poll        = time.Second
+	interval    = 2 * time.Second // between two calls of ProcessAll
+	deployEvery = 4 * time.Second
+	lease       = 90 * time.Second
+	cooldown    = 2 * time.Second // the longest of the breaker
+	backoff     = 3 * time.Second // the longest, with jitter
 )
 
 func (c config) batchConfig() outbox.BatchConfig {
@@ -142,6 +170,7 @@ func (c config) topicConfig(transport outbox.Transport, before outbox.Before) ou
 	if c.OwnTimes {
 		t.Timeout, t.Backoff = 30*time.Second, policy.Backoff{Base: time.Second, Max: 2 * time.Second}
 	}
+	t.Timeout = cmp.Or(c.Hang, t.Timeout)
 	return t
 }
 
@@ -151,7 +180,7 @@ var notDrawn = map[string]string{}
 
 func TestEverySettingIsDrawn(t *testing.T) {
 	drawn := map[string]bool{}
-	for seed := range uint64(seedsInAll) {
+	for seed := range seedsInAll {
 		c := draw(seed)
 		for _, settings := range []any{c.topicConfig(outbox.TransportFunc(rig.Accept), outbox.Chain()), c.batchConfig()} {
 			v := reflect.ValueOf(settings)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 	"github.com/stretchr/testify/require"
 )
 
@@ -15,8 +17,10 @@ import (
 type disturbance struct {
 	name   string
 	adjust func(*config)   // sets what the disturbance needs
+	focus  func(*config)   // see config.focus; nil: none
 	begin  func(*run)      // before the first wave
 	during func(*run, int) // after each wave is due
+	check  func(*run)      // before the provider works again
 	remove func(*run)      // what the operator does once the provider works again
 
 	// queues reports whether regular messages may have to wait for one pass over the backlog. Nil:
@@ -26,6 +30,12 @@ type disturbance struct {
 	lag time.Duration
 	// outage is for how many cooldowns it may open a breaker.
 	outage int
+	// lasts is how long it lasts at least.
+	lasts time.Duration
+	// wholeTopic means that it affects every message of the topic.
+	wholeTopic bool
+	// busySenders is how many senders it keeps from other messages.
+	busySenders int
 }
 
 func (c config) disturbance() disturbance {
@@ -48,11 +58,20 @@ var (
 )
 
 var disturbances = []disturbance{
-	{name: "bad recipients", begin: refuse(errRecipient, every), remove: redrive, queues: always, lag: backoff},
+	{
+		name: "bad recipients", focus: limitedTenant, begin: refuse(errRecipient, every), remove: redrive,
+		queues: always, lag: backoff,
+	},
 	{name: "broken template", begin: refuse(errTemplate, every), remove: redrive, queues: always},
-	{name: "poison payload", begin: poison, during: morePoison, remove: redrive, queues: always, lag: backoff, outage: 4},
+	{
+		name: "poison payload", focus: poisonedBatches, begin: poison, during: morePoison, remove: redrive,
+		queues: always, lag: backoff, outage: 4,
+	},
 	{name: "flooding tenant", adjust: longFlood, begin: flood, queues: floodQueues},
-	{name: "slowed tenant", adjust: oneTenant, begin: slowDown, remove: func(r *run) { r.setRate(0) }, queues: slowClaims, lag: 5 * time.Second},
+	{
+		name: "slowed tenant", adjust: oneTenant, focus: lowRate, begin: slowDown,
+		remove: func(r *run) { r.setRate(0) }, queues: slowClaims, lag: 5 * time.Second,
+	},
 	{name: "throttled tenant", adjust: oneTenant, begin: refuse(errThrottled, every), queues: slowClaims, lag: 2 * retryAfter},
 	pause("paused tenant", outbox.Lane{Topic: topic, TenantID: backlogTenant}),
 	pause("paused type", outbox.Lane{Topic: topic, Type: backlogType}),
@@ -60,6 +79,8 @@ var disturbances = []disturbance{
 	{name: "killed worker", begin: kill, remove: releaseLeases, queues: always},
 	{name: "lost responses", begin: loseResponses, remove: redrive, queues: always, lag: backoff, outage: 2},
 	{name: "redrive", begin: rejectHalf, during: redriveSlowly, remove: redrive, queues: always, lag: redriveTime},
+	{name: "late commit", adjust: longDrain, focus: func(*config) {}, begin: flood, during: commitLate, queues: always},
+	outage, requestLimit, accountFault, hangingMessages, failingMajority,
 }
 
 func always(config) bool { return true }
@@ -75,13 +96,24 @@ func refuse(err error, bad func(int) bool) func(*run) {
 				r.callError = err
 			}
 		})
-		r.enqueue(r.backlog(0, backlogSize, bad)...)
+		r.enqueue(r.backlog(0, r.Backlog, bad)...)
 	}
+}
+
+// limitedTenant makes the runs that each retry cuts short fill their tenant's places.
+func limitedTenant(c *config) {
+	c.batches(0)
+	c.PerTenant, c.OneTenant, c.Jobs = 2, true, false
+	c.BacklogKeys, c.CallTime, c.Backlog = 4, 200*time.Millisecond, 80
+	c.Block = false
 }
 
 // repair makes the provider work again.
 func (r *run) repair() {
-	r.locked(func() { r.refusal, r.callError, r.toLose, r.pausedSince = nil, nil, 0, time.Time{} })
+	r.locked(func() {
+		r.refusal, r.callError, r.outage = nil, nil, nil
+		r.toLose, r.pausedSince = 0, time.Time{}
+	})
 }
 
 // redrive retries all messages that are dead or wait for a retry.
@@ -99,9 +131,15 @@ func (r *run) redrive(rate float64) {
 	}
 }
 
+// poisonedBatches leaves a scheduler's jobs to find the poison with samples alone.
+func poisonedBatches(c *config) {
+	c.batches(30)
+	c.Jobs, c.Breaker, c.BacklogKeys, c.CallTime = true, false, 0, 10*time.Millisecond
+}
+
 func poison(r *run) {
 	r.locked(func() { r.callError = poisons[r.Poison] })
-	r.enqueue(r.backlog(0, backlogSize, func(i int) bool { return i == backlogSize-2 })...)
+	r.enqueue(r.backlog(0, r.Backlog, func(i int) bool { return i == 0 || i == r.Backlog-2 })...)
 }
 
 // morePoison adds a poison message that can share a call with those of the next wave.
@@ -113,43 +151,49 @@ func morePoison(r *run, wave int) {
 	}
 }
 
-func flood(r *run) { r.enqueue(r.backlog(0, backlogSize, none)...) }
+func flood(r *run) { r.enqueue(r.backlog(0, r.Backlog, none)...) }
 
 // longFlood makes the flood last well beyond the slack if other tenants must not wait for it.
 func longFlood(c *config) {
 	c.OneTenant = true
 	if !floodQueues(*c) {
-		c.CallTime, c.Senders = time.Second, 3
+		c.CallTime, c.Senders, c.Backlog = time.Second, 3, 60
 	}
 }
 
-// floodQueues is false if the settings promise other tenants their share. ProcessAll and batches
-// with groups claim far ahead, and Fair does not apply to ordering keys.
+// floodQueues is false if the settings promise other tenants their share. Batches with groups claim
+// far ahead, Fair does not apply to ordering keys, and a new processor begins its walk over these
+// at the first.
 func floodQueues(c config) bool {
-	return c.Scheduler || c.Group || c.PerTenant == 0 && (!c.Fair || c.BacklogKeys > 0)
+	return c.Group || c.Deploys && c.BacklogKeys > 0 || c.PerTenant == 0 && (!c.Fair || c.BacklogKeys > 0)
 }
 
-// slowClaims reports whether claiming and releasing the backlog takes as long as sending it. It does
-// if each claim is slow and takes only a few messages.
+// slowClaims reports whether claiming and releasing the backlog takes as long as sending it. It
+// does if each claim is slow and takes only a few messages.
 func slowClaims(c config) bool {
 	return c.SlowTable && (c.AtMostOnce || c.ClaimSize > 0 || c.Rate.PerSecond > 0 && !c.Rate.PerTenant)
 }
 
+// lowRate would let the backlog use up the topic's rate for half a minute.
+func lowRate(c *config) {
+	c.Rate, c.BacklogKeys, c.Fair = policy.Rate{PerSecond: 5, Burst: 5}, 0, false
+}
+
 func slowDown(r *run) {
 	r.setRate(0.2)
-	time.Sleep(poll + slowLatency)
-	r.enqueue(r.backlog(0, backlogSize, every)...)
+	time.Sleep(poll + virtual.SlowLatency)
+	r.enqueue(r.backlog(0, r.Backlog, every)...)
 }
 
 func (r *run) setRate(perSecond float64) {
 	require.NoError(r.t, outbox.SetRate(r.app, outbox.TenantRate{Topic: topic, TenantID: backlogTenant, PerSecond: perSecond}))
 }
 
-// pause returns the disturbance in which an operator pauses the backlog. If the backlog is huge, the
-// operator cancels the excess before the rest is resumed.
+// pause returns the disturbance in which an operator pauses the backlog. If the backlog is huge,
+// the operator cancels the excess before the rest is resumed.
 func pause(name string, lane outbox.Lane) disturbance {
 	begin := func(r *run) {
-		size := backlogSize
+		size := r.Backlog
 		if r.Huge {
 			size = hugeSize
 		}
@@ -160,7 +204,7 @@ func pause(name string, lane outbox.Lane) disturbance {
 	remove := func(r *run) {
 		if r.Huge {
 			first := r.all[slices.IndexFunc(r.all, func(m *message) bool { return m.backlog })]
-			excess := outbox.Filter{Type: backlogType, IDFrom: first.id + backlogSize}
+			excess := outbox.Filter{Type: backlogType, IDFrom: first.id + int64(r.Backlog)}
 			_, err := outbox.CancelAll(r.app, outbox.CancelOptions{Filter: excess})
 			require.NoError(r.t, err)
 			r.mark(func(m *message) { m.withdrawn = true }, "status = 'cancelled'")
@@ -169,7 +213,8 @@ func pause(name string, lane outbox.Lane) disturbance {
 		require.NoError(r.t, err)
 	}
 	adjust := func(c *config) { c.OneTenant = c.OneTenant || lane.TenantID != "" }
-	return disturbance{name: name, adjust: adjust, begin: begin, remove: remove}
+	focus := func(c *config) { c.Huge, c.Keys, c.Jobs = true, true, true } // a walk of several steps
+	return disturbance{name: name, adjust: adjust, focus: focus, begin: begin, remove: remove}
 }
 
 func oneTenant(c *config) { c.OneTenant = true }
@@ -193,7 +238,7 @@ func kill(r *run) {
 		time.Sleep(r.CallTime / 4)
 		victim = slices.MaxFunc(r.processes, func(a, b *process) int { return int(a.calls.Load() - b.calls.Load()) })
 	}
-	victim.client.killed.Store(true)
+	victim.killed.Store(true)
 	victim.stop()
 	leased := r.mark(func(m *message) {
 		m.orphaned = true
@@ -208,7 +253,7 @@ func kill(r *run) {
 
 func releaseLeases(r *run) {
 	for _, p := range r.processes {
-		if p.client.killed.Load() {
+		if p.killed.Load() {
 			_, err := outbox.ReleaseLeases(r.app, p.owner)
 			require.NoError(r.t, err)
 		}
@@ -231,7 +276,7 @@ const redriveTime = 10 * time.Second
 
 func rejectHalf(r *run) {
 	r.locked(func() { r.refusal = errTemplate })
-	r.enqueue(r.backlog(0, backlogSize/2, every)...)
+	r.enqueue(r.backlog(0, r.Backlog/2, every)...)
 }
 
 // redriveSlowly redrives the rejected half of the backlog among the regular messages. The other
@@ -240,8 +285,28 @@ func redriveSlowly(r *run, wave int) {
 	switch wave {
 	case 0:
 		r.repair()
-		r.redrive(backlogSize / 2 / redriveTime.Seconds())
+		r.redrive(float64(r.Backlog/2) / redriveTime.Seconds())
 	case 2:
-		r.enqueue(r.backlog(backlogSize/2, backlogSize, none)...)
+		r.enqueue(r.backlog(r.Backlog/2, r.Backlog, none)...)
+	}
+}
+
+// longDrain makes the backlog last for twenty seconds in plain claims, which continue at a cursor.
+func longDrain(c *config) {
+	c.batches(0)
+	c.Fair, c.Keys, c.BacklogKeys, c.PerTenant = false, false, 0, 0
+	c.Senders, c.OwnSenders, c.CallTime = 3, 0, 500*time.Millisecond
+	c.Backlog = 120 * c.Processes
+}
+
+// commitLate adds a message whose transaction began before the backlog.
+func commitLate(r *run, wave int) {
+	if wave == 0 {
+		m := &message{name: "late message", first: true, Message: outbox.Message{
+			Topic: topic, TenantID: "tenant-2", ScheduledFor: time.Now().Add(time.Hour),
+		}}
+		r.enqueue(m)
+		r.locked(func() { m.due = time.Now() })
+		rig.Exec(r.t, r.app, "UPDATE outbox SET due_at = '1999-12-31 23:59:59.000' WHERE id = ?", m.id)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 )
 
 // trait is what is special about a regular message, with or without the disturbance.
@@ -24,12 +25,16 @@ const (
 	perishable       // it expires a second after it is due
 )
 
+// deferral is for how long Before defers a message.
+const deferral = 2 * time.Second
+
 // message is a message and what the test knows about it.
 type message struct {
 	outbox.Message
-	name    string // the same with and without the disturbance
+	name    string
 	trait   trait
 	backlog bool
+	first   bool       // it is due before the backlog, so it must not wait for it
 	bad     bool       // the disturbance applies to it
 	earlier []*message // of its ordering key
 	id      int64
@@ -57,7 +62,7 @@ func (m *message) String() string {
 // done reports whether nothing more has to happen to the message.
 func (m *message) done() bool {
 	// A processor counts the time to expiry from before its claim, so it may give up that much sooner.
-	expired := !m.ExpiresAt.IsZero() && time.Until(m.ExpiresAt) < 2*latency+slowLatency
+	expired := !m.ExpiresAt.IsZero() && time.Until(m.ExpiresAt) < 2*virtual.Latency+virtual.SlowLatency
 	return m.copies > 0 || m.withdrawn || expired
 }
 
@@ -70,12 +75,16 @@ type provider struct {
 	callKeys map[string]bool // of the keyed calls that it has accepted
 	problems []string
 
+	second   time.Time // the window of the limit on requests
+	requests int       // in that window
+
 	providerKeys map[string]*message
 	routed       map[string]bool // the provider keys of the copies that have arrived
 
 	// The disturbance sets these.
 	refusal     error     // the result of each bad message
 	callError   error     // the result of a call with a bad message
+	outage      error     // the result of every call for the topic
 	toLose      int       // how many more responses to lose
 	pausedSince time.Time // of the bad messages
 }
@@ -95,7 +104,7 @@ func (p *provider) before(_ context.Context, d outbox.Delivery) outbox.Decision 
 	defer p.mu.Unlock()
 	switch m := p.messages[d.ID]; m.trait {
 	case deferred:
-		return outbox.Decision{Until: m.due.Add(2 * time.Second)}
+		return outbox.Decision{Until: m.due.Add(deferral)}
 	case unwanted:
 		m.withdrawn = true
 		return outbox.Decision{Drop: true}
@@ -107,7 +116,7 @@ func (p *provider) before(_ context.Context, d outbox.Delivery) outbox.Decision 
 var errPanic = errors.New("the payload is poison")
 
 // call takes effect at once, and returns after the CallTime.
-func (p *provider) call(ds []outbox.Delivery) (results []outbox.BatchResult, err error) {
+func (p *provider) call(ctx context.Context, ds []outbox.Delivery) (results []outbox.BatchResult, err error) {
 	ms := make([]*message, len(ds))
 	p.locked(func() {
 		for i, d := range ds {
@@ -116,6 +125,9 @@ func (p *provider) call(ds []outbox.Delivery) (results []outbox.BatchResult, err
 			p.checkContent(ms[i], d)
 			p.checkOrder(ms[i])
 			ms[i].inCall = true
+			if failing := d.Attempt >= 3; failing != (ds[0].Attempt >= 3) && !p.Keyed {
+				p.problem("batch: %v at attempt %d shares a call with attempt %d", ms[i], d.Attempt, ds[0].Attempt)
+			}
 			if p.Group && d.TenantID != ds[0].TenantID {
 				p.problem("batch: %v is in a call of tenant %q", ms[i], ds[0].TenantID)
 			}
@@ -139,6 +151,9 @@ func (p *provider) call(ds []outbox.Delivery) (results []outbox.BatchResult, err
 		}
 	})
 	time.Sleep(p.CallTime)
+	if err == errHang {
+		<-ctx.Done()
+	}
 	p.locked(func() {
 		for _, m := range ms {
 			m.inCall = false
@@ -157,6 +172,11 @@ var (
 
 // answer decides the outcome of a call, and delivers the messages that it accepts.
 func (p *provider) answer(ms []*message, key string) ([]outbox.BatchResult, error) {
+	if ms[0].Topic == topic {
+		if err := p.unavailable(); err != nil {
+			return nil, err
+		}
+	}
 	anyBad := slices.ContainsFunc(ms, func(m *message) bool { return m.bad })
 	if anyBad && p.callError != nil {
 		return nil, p.callError
@@ -180,6 +200,20 @@ func (p *provider) answer(ms []*message, key string) ([]outbox.BatchResult, erro
 		}
 	}
 	return results, nil
+}
+
+// unavailable returns the error of a call that the provider does not look at.
+func (p *provider) unavailable() error {
+	if p.outage != nil || p.Requests == 0 {
+		return p.outage
+	}
+	if second := time.Now().Truncate(time.Second); !second.Equal(p.second) {
+		p.second, p.requests = second, 0
+	}
+	if p.requests++; p.requests > p.Requests {
+		return errTooMany
+	}
+	return nil
 }
 
 func (p *provider) deliver(m *message) {
@@ -236,19 +270,11 @@ func (p *provider) checkDelivery(m *message, d outbox.Delivery) {
 		p.problem("schedule: %v is sent %v early", m, m.due.Sub(now))
 	case !m.ExpiresAt.IsZero() && now.After(m.ExpiresAt.Add(p.halving())):
 		p.problem("schedule: %v is sent %v after it expired", m, now.Sub(m.ExpiresAt))
-	case m.withdrawn || m.trait == unwanted || m.trait == deferred && now.Sub(m.due) < 2*time.Second:
+	case m.withdrawn || m.trait == unwanted || m.trait == deferred && now.Sub(m.due) < deferral:
 		p.problem("before: %v is sent although it is dropped, cancelled or deferred", m)
 	case m.bad && !p.pausedSince.IsZero() && now.Sub(p.pausedSince) > poll:
 		p.problem("pause: %v is sent %v after the pause began", m, now.Sub(p.pausedSince))
 	}
-}
-
-// halving returns how long one attempt can take if its call is refused and then halved.
-func (c config) halving() time.Duration {
-	if !c.WholeCalls {
-		return time.Millisecond
-	}
-	return 2 * time.Duration(c.Batch) * c.CallTime
 }
 
 // redriveGrace is how long later messages may still pass a redriven one; see docs/ordering.md.
@@ -261,8 +287,17 @@ func (p *provider) checkOrder(m *message) {
 	if m.overtaken && !m.orphaned && m.redriven.IsZero() {
 		p.problem("order: %v comes after a later message", m)
 	}
+	redriven := 0
+	for _, e := range m.earlier {
+		if !p.Block && !e.redriven.IsZero() && time.Since(e.redriven) < redriveGrace {
+			redriven++
+		}
+	}
 	for _, e := range m.earlier {
 		e.overtaken = true
+		if redriven >= 10 && !e.redriven.IsZero() { // so many do not wait for the run in flight
+			continue
+		}
 		passable := e.mayBeDead && !p.Block && (e.redriven.IsZero() || time.Since(e.redriven) < redriveGrace)
 		if e.inCall || !e.done() && !passable {
 			p.problem("order: %v does not wait for %v", m, e)

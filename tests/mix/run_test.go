@@ -14,6 +14,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
@@ -21,10 +22,9 @@ import (
 
 // The regular messages come in waves. The backlog has its own type.
 const (
-	waves       = 3
-	waveSize    = 10
-	backlogSize = 40
-	hugeSize    = 1100
+	waves    = 3
+	waveSize = 10
+	hugeSize = 1200
 
 	backlogTenant = "noisy"
 	backlogType   = "newsletter"
@@ -33,32 +33,32 @@ const (
 // run is one life of an application: its processes, its messages and their provider.
 type run struct {
 	*provider
-	db        *database
-	app       *gorm.DB // the operator's handle
-	processes []*process
-	running   sync.WaitGroup
-	all       []*message // in the order of their ids
-	began     time.Time
+	db         *virtual.Database
+	app        *gorm.DB // the operator's handle
+	processes  []*process
+	running    sync.WaitGroup
+	all        []*message // in the order of their ids
+	began      time.Time
+	processors atomic.Int64 // that have been created
 }
 
 type process struct {
 	owner  string
 	handle *gorm.DB
-	client *client
+	killed *atomic.Bool
 	stop   context.CancelFunc
 	calls  atomic.Int64
+
+	processor *outbox.Processor // nil: the next run needs a new one
 }
 
-// withRun starts the processes on empty tables, and stops them after the scenario.
-func withRun(t *testing.T, c config, db *database, scenario func(*run)) {
+// withRun starts the processes, and stops them after the scenario.
+func withRun(t *testing.T, c config, db *virtual.Database, scenario func(*run)) {
 	r := &run{db: db, provider: &provider{
 		config: c, t: t, messages: map[int64]*message{}, callKeys: map[string]bool{},
 		providerKeys: map[string]*message{}, routed: map[string]bool{},
 	}}
-	r.app, _ = db.connect(t, c)
-	rig.Exec(t, r.app, "DELETE FROM outbox")
-	rig.Exec(t, r.app, "DELETE FROM outbox_lanes")
-	rig.Exec(t, r.app, "DELETE FROM deaths")
+	r.app, _ = c.connect(db)
 	defer func() {
 		for _, p := range r.processes {
 			p.stop()
@@ -81,7 +81,7 @@ func withRun(t *testing.T, c config, db *database, scenario func(*run)) {
 func (r *run) startProcess() {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{owner: fmt.Sprint("process-", len(r.processes)), stop: stop}
-	p.handle, p.client = r.db.connect(r.t, r.config)
+	p.handle, p.killed = r.connect(r.db)
 	r.processes = append(r.processes, p)
 	cfg := r.processorConfig(p)
 	r.running.Go(func() {
@@ -92,14 +92,19 @@ func (r *run) startProcess() {
 
 // work runs one processor until it is replaced, and reports whether it worked without an error.
 func (r *run) work(ctx context.Context, p *process, cfg outbox.ProcessorConfig) bool {
-	processor, err := outbox.NewProcessor(p.handle, cfg)
+	var err error
+	if p.processor == nil || r.Jobs || r.Deploys {
+		r.processors.Add(1)
+		p.processor, err = outbox.NewProcessor(p.handle, cfg)
+	}
 	if !assert.NoError(r.t, err) {
 		return false
 	}
+	processor := p.processor
 	life := ctx
 	if r.Deploys {
 		var cancel context.CancelFunc
-		life, cancel = context.WithTimeout(ctx, 4*time.Second)
+		life, cancel = context.WithTimeout(ctx, deployEvery)
 		defer cancel()
 	}
 	if r.Scheduler {
@@ -119,12 +124,12 @@ func (r *run) work(ctx context.Context, p *process, cfg outbox.ProcessorConfig) 
 }
 
 func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
-	send := func(_ context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
-		if p.client.killed.Load() {
+	send := func(ctx context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+		if p.killed.Load() {
 			return nil, net.ErrClosed
 		}
 		p.calls.Add(1)
-		return r.call(ds)
+		return r.call(ctx, ds)
 	}
 	single := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
 		results, err := send(ctx, []outbox.Delivery{d})
@@ -162,6 +167,10 @@ func (r *run) enqueue(ms ...*message) {
 	if r.WakeUps {
 		handle = r.processes[len(r.processes)-1].handle
 	}
+	r.enqueueOn(handle, ms...)
+}
+
+func (r *run) enqueueOn(handle *gorm.DB, ms ...*message) {
 	messages := make([]outbox.Message, len(ms))
 	for i, m := range ms {
 		if r.OwnIDs {
@@ -232,9 +241,9 @@ func (r *run) backlog(from, to int, bad func(i int) bool) (ms []*message) {
 			m.TenantID = fmt.Sprint("tenant-", i%2)
 		}
 		switch {
-		case i < backlogSize && r.BacklogKeys > 0:
+		case i < r.Backlog && r.BacklogKeys > 0:
 			m.OrderingKey = fmt.Sprint("list-", i%r.BacklogKeys)
-		case i >= backlogSize && r.Keys:
+		case i >= r.Backlog && r.Keys:
 			m.OrderingKey = fmt.Sprint("list-", i)
 		}
 		ms = append(ms, m)

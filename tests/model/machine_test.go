@@ -310,10 +310,10 @@ func (m *machine) look(t *rapid.T) {
 		if r.status == outbox.StatusPending && r.attempts > 0 {
 			s.Retrying++
 		}
-		switch {
-		case r.status == outbox.StatusPending && r.due <= m.oracle.now:
+		switch since, due := m.oracle.dueSince(r); {
+		case due:
 			s.Due++
-			s.OldestDue = max(s.OldestDue, m.oracle.now-r.due)
+			s.OldestDue = max(s.OldestDue, m.oracle.now-since)
 		case r.status == outbox.StatusPending:
 			s.Scheduled++
 		case r.status == outbox.StatusProcessing && r.leasedUntil > m.oracle.now:
@@ -348,7 +348,7 @@ func (m *machine) look(t *rapid.T) {
 		s.HeldUntil = nil
 		require.LessOrEqual(t, s.Failing, s.Retrying+s.Processing+s.LeaseExpired)
 		s.Failing, s.OldestFailing, s.FailingCategory, s.FailingCode = 0, 0, "", "" // by the contract
-		s.Unserved, s.LastServedAt = false, nil                                     // by the contract, too
+		s.Unserved, s.LastServedAt, s.Rejecting = false, nil, false                 // by the contract, too
 		got[s.Topic] = s
 	}
 	require.Equal(t, want, got)

@@ -2,6 +2,8 @@ package model
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
@@ -25,6 +27,24 @@ func (m *model) run(key string) (run []*modelRecord) {
 		run = append(run, r)
 	}
 	return run
+}
+
+// dueSince reports whether statistics count a record as due, and since when. A record waits for the
+// earlier ones of its ordering key, and has been due no longer than the first of them.
+func (m *model) dueSince(r *modelRecord) (since time.Duration, due bool) {
+	since, first := r.due, true
+	for _, earlier := range m.records[:slices.Index(m.records, r)] {
+		if r.order == "" || earlier.order != r.order || earlier.status.Terminal() {
+			continue
+		}
+		if earlier.due > m.now {
+			return 0, false
+		}
+		if first {
+			since, first = max(since, earlier.due), false
+		}
+	}
+	return since, r.status == outbox.StatusPending && r.due <= m.now
 }
 
 // claimOrdered takes the runs of all keys. It goes on after a claim that closed records.

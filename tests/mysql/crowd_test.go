@@ -30,7 +30,7 @@ func crowdFor(t *testing.T) time.Duration {
 
 // Eight workers, eight enqueuers and a purge, each with a pool of its own, as processes have. The
 // apps' transactions have the server's default isolation level.
-func TestC173_ACrowdMeetsNoDeadlock(t *testing.T) { onBoth(t, aCrowdMeetsNoDeadlock) }
+func TestACrowdMeetsNoDeadlock(t *testing.T) { onBoth(t, aCrowdMeetsNoDeadlock) }
 
 func aCrowdMeetsNoDeadlock(t *testing.T, database newDatabase) {
 	const each = 8

@@ -52,7 +52,8 @@ func atOnce(t *testing.T, db *gorm.DB, calls ...[]outbox.Message) (deadlocks int
 	return deadlocks
 }
 
-func TestC172_CallsWithTheSameKeysNeverDeadlock(t *testing.T) {
+// Keys must be locked in the order of their index, whether or not they are taken.
+func TestOnMySQLCallsWithTheSameKeysNeverDeadlock(t *testing.T) {
 	onBoth(t, callsWithTheSameKeysNeverDeadlock)
 }
 
@@ -107,7 +108,7 @@ func waits(t *testing.T, db *gorm.DB) {
 	})
 }
 
-func TestC175_ADeadlockOfTheOutboxsOwnIsRunAgain(t *testing.T) {
+func TestADeadlockOfTheOutboxsOwnIsRunAgain(t *testing.T) {
 	onBoth(t, aDeadlockOfTheOutboxsOwnIsRunAgain)
 }
 
@@ -115,30 +116,37 @@ func aDeadlockOfTheOutboxsOwnIsRunAgain(t *testing.T, database newDatabase) {
 	db := open(t, database(t), nil)
 	require.NoError(t, db.Use(outbox.Plugin{}))
 	const all = 10
-	for range all {
-		rig.Enqueue(t, db, rig.Mail("x"))
-	}
-	require.Equal(t, all, rig.Drain(t, db, &rig.Mailbox{}).Sent)
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) (err error) {
+		for i := 0; i < all && err == nil; i++ {
+			_, err = outbox.ConsumeOnce(tx, "stock", fmt.Sprint(i), func(*gorm.DB) error { return nil })
+		}
+		return err
+	}))
 	count(t, db, 1000)
 
 	app := rig.Begin(t, db)
-	require.NoError(t, app.Exec("UPDATE seq SET seq = -seq").Error) // the server ends who did less
-	require.NoError(t, app.Exec("UPDATE outbox SET type = 'y' WHERE id = ?", all).Error)
+	lock := func(message int) {
+		rig.Exec(t, app, "UPDATE outbox_processed SET tenant_id = 't' WHERE consumer = 'stock' AND message_id = ?",
+			fmt.Sprint(message))
+	}
+	rig.Exec(t, app, "UPDATE seq SET seq = -seq") // the smaller transaction is the victim
+	lock(all - 1)
 	purged := make(chan int64, 1)
 	go func() {
-		n, err := outbox.Purge(db, outbox.PurgeOptions{OlderThan: 1})
+		n, err := outbox.PurgeConsumed(db, 1)
 		if err != nil {
 			t.Errorf("purge: %v", err)
 		}
 		purged <- n
 	}()
 	waits(t, db)
-	require.NoError(t, app.Exec("UPDATE outbox SET type = 'y' WHERE id = 1").Error)
+	lock(0)
 	require.NoError(t, app.Commit().Error)
 	require.EqualValues(t, all, rig.Wait(t, "the purge ends", purged))
 }
 
-func TestC176_ADeadlockOfTheCallersIsReported(t *testing.T) {
+// The server has rolled back the caller's transaction, so the statement must not be repeated.
+func TestADeadlockOfTheCallersIsReported(t *testing.T) {
 	onBoth(t, aDeadlockOfTheCallersIsReported)
 }
 

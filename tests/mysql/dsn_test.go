@@ -27,7 +27,7 @@ func param(name, value string) func(*driver.Config) {
 	return func(c *driver.Config) { c.Params = map[string]string{name: value} }
 }
 
-func TestC170_TimesAreRightWhateverTheDSN(t *testing.T) { onBoth(t, timesAreRightWhateverTheDSN) }
+func TestTimesAreRightWhateverTheDSN(t *testing.T) { onBoth(t, timesAreRightWhateverTheDSN) }
 
 func timesAreRightWhateverTheDSN(t *testing.T, database newDatabase) {
 	madrid, err := time.LoadLocation("Europe/Madrid")
@@ -46,6 +46,7 @@ func timesAreRightWhateverTheDSN(t *testing.T, database newDatabase) {
 		"charset": func(c *driver.Config) {
 			require.NoError(t, c.Apply(driver.Charset("utf8mb4,utf8", "")))
 		},
+		"collation": func(c *driver.Config) { c.Collation = "utf8mb4_bin" },
 		"sql_mode":  param("sql_mode", "'ANSI,NO_BACKSLASH_ESCAPES'"),
 		"isolation": param(isolation, "'SERIALIZABLE'"),
 	} {
@@ -74,7 +75,7 @@ func timesAreRightWhateverTheDSN(t *testing.T, database newDatabase) {
 	}
 }
 
-func TestC171_ADSNThatCannotWorkIsRefused(t *testing.T) { onBoth(t, aDSNThatCannotWorkIsRefused) }
+func TestADSNThatCannotWorkIsRefused(t *testing.T) { onBoth(t, aDSNThatCannotWorkIsRefused) }
 
 func aDSNThatCannotWorkIsRefused(t *testing.T, database newDatabase) {
 	unsuitable := map[string]func(*driver.Config){
@@ -91,4 +92,38 @@ func aDSNThatCannotWorkIsRefused(t *testing.T, database newDatabase) {
 		require.ErrorIs(t, err, outbox.ErrInvalid)
 		require.ErrorContains(t, err, want)
 	}
+}
+
+func TestAPauseHoldsOnlyItsTenantWhateverTheCollation(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		for _, collation := range []string{"utf8mb4_unicode_ci", "utf8mb4_bin"} {
+			db := open(t, database(t), func(c *driver.Config) { c.Collation = collation })
+			require.NoError(t, db.Use(outbox.Plugin{}))
+			paused, other := rig.Mail("paused"), rig.Mail("other")
+			paused.TenantID, other.TenantID = "acme", "ACME"
+			rig.Enqueue(t, db, paused, other)
+			lane := outbox.Lane{Topic: paused.Topic, TenantID: "acme"}
+			require.NoError(t, outbox.Pause(db, lane, outbox.PauseOptions{}))
+			stats, err := outbox.Stats(db)
+			require.NoError(t, err)
+			require.EqualValues(t, 1, stats[0].Due, collation)
+			box := &rig.Mailbox{}
+			rig.Drain(t, db, box)
+			require.Equal(t, []string{"other"}, box.Types(), collation)
+		}
+	})
+}
+
+// The server resolves an alias in a DELETE of several tables in the default database.
+func TestPurgeOfAQualifiedTableNeedsNoDefaultDatabase(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		var table string
+		db := open(t, database(t), func(c *driver.Config) { table, c.DBName = c.DBName+".outbox", "" })
+		require.NoError(t, db.Use(outbox.Plugin{Table: table}))
+		rig.Enqueue(t, db, rig.Mail("x"), rig.Mail("x"))
+		require.Equal(t, 2, rig.Drain(t, db, &rig.Mailbox{}).Sent)
+		purged, err := outbox.Purge(db, outbox.PurgeOptions{OlderThan: 1})
+		require.NoError(t, err)
+		require.EqualValues(t, 2, purged)
+	})
 }

@@ -65,7 +65,9 @@ func rowsRead(t *testing.T, db *gorm.DB) (n int) {
 	return n
 }
 
-func TestC174_NoStatementReadsWhatHasEnded(t *testing.T) { onBoth(t, noStatementReadsWhatHasEnded) }
+// MySQL has no partial indexes, so an index that began with the topic and the due time would make
+// every claim read finished records.
+func TestNoStatementReadsWhatHasEnded(t *testing.T) { onBoth(t, noStatementReadsWhatHasEnded) }
 
 func noStatementReadsWhatHasEnded(t *testing.T, database newDatabase) {
 	db := open(t, database(t), nil)
@@ -145,7 +147,7 @@ func failingMessagesAreFoundAmongOthers(t *testing.T, database newDatabase) {
 }
 
 // Claims that go from key to key, or from tenant to tenant, read little more than they take.
-func TestC245_AClaimByKeyOrTenantReadsLittleMore(t *testing.T) {
+func TestAClaimByKeyOrTenantReadsLittleMore(t *testing.T) {
 	onBoth(t, aClaimByKeyOrTenantReadsLittleMore)
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	driver "github.com/go-sql-driver/mysql"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
@@ -43,4 +44,30 @@ func TestReplaceAndCancelLockOnlyTheirOwnRecords(t *testing.T) {
 			})
 		})
 	}
+}
+
+// With more ids than fit into the memory for ranges, MySQL scans the table and locks all of it. The
+// test lowers that memory so that a few thousand are enough.
+func TestALargeReplaceOrCancelLocksOnlyItsOwnRecords(t *testing.T) {
+	t.Run("mysql", largeReplaceOrCancelLocksOnlyItsOwnRecords)
+}
+
+func largeReplaceOrCancelLocksOnlyItsOwnRecords(t *testing.T) {
+	db := open(t, rig.MySQLDSN(t), func(c *driver.Config) {
+		c.Params = map[string]string{"innodb_lock_wait_timeout": "1", "range_optimizer_max_mem_size": "524288"}
+	})
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	price := outbox.Message{Topic: "email", Type: "price", OrderingKey: "product:1"}
+	rig.Enqueue(t, db, slices.Repeat([]outbox.Message{price}, 3000)...)
+	price.Replace = true
+
+	tx := rig.Begin(t, db)
+	_, err := outbox.Enqueue(tx, price)
+	require.NoError(t, err)
+	rig.Enqueue(t, db, rig.Mail("other"))
+	require.NoError(t, tx.Rollback().Error)
+
+	_, err = outbox.Cancel(rig.Begin(t, db), outbox.Filter{Type: "price"})
+	require.NoError(t, err)
+	rig.Enqueue(t, db, rig.Mail("other"))
 }

@@ -24,7 +24,7 @@ FROM information_schema.statistics WHERE table_schema = database() AND table_nam
 	return found
 }
 
-func TestC177_MigrateAddsWhatAnOlderTableLacks(t *testing.T) {
+func TestMigrateAddsWhatAnOlderTableLacks(t *testing.T) {
 	onBoth(t, migrateAddsWhatAnOlderTableLacks)
 }
 
@@ -66,7 +66,7 @@ func migrateAddsWhatAnOlderTableLacks(t *testing.T, database newDatabase) {
 }
 
 // A schema of MySQL's is a database.
-func TestC178_AnOutboxInAnotherDatabase(t *testing.T) { onBoth(t, anOutboxInAnotherDatabase) }
+func TestAnOutboxInAnotherDatabase(t *testing.T) { onBoth(t, anOutboxInAnotherDatabase) }
 
 func anOutboxInAnotherDatabase(t *testing.T, database newDatabase) {
 	db, other := open(t, database(t), nil), open(t, database(t), nil)

@@ -64,7 +64,7 @@ func (m migrators) race(t *testing.T, how, dsn string) {
 	require.Equal(t, map[string]int{"ok": len(m)}, answers)
 }
 
-func TestC29_ManyProcessesMigrateAtOnce(t *testing.T) {
+func TestManyProcessesMigrateAtOnce(t *testing.T) {
 	m := make(migrators, 8)
 	for i := range m {
 		m[i] = rig.StartChild(t, "migrate")
@@ -123,6 +123,6 @@ func (m migrators) raceOnSQLite(t *testing.T, how, dsn string) {
 	rig.Enqueue(t, db, rig.Mail("x"))
 	require.Equal(t, 1, rig.Drain(t, db, &rig.Mailbox{}).Sent)
 	require.Equal(
-		t, 7, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
+		t, 8, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
 	)
 }

@@ -64,10 +64,11 @@ func combineFeatures(t *testing.T, db *gorm.DB, tenant string) {
 		},
 	})
 	m := rig.Keyed("price", tenant, "")
-	m.OrderingKey, m.Replace = "product:1", true
+	m.OrderingKey, m.Replace, m.Delay = "product:1", true, time.Hour
 	enqueueJoined(t, db, m)
+	enqueueJoined(t, db, m) // a delayed message looks up the due time of those that it replaces
 	latest := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 255}}
-	m.MessageID, m.Payload, m.Delay = chosenID, latest, time.Hour // it inherits the due time
+	m.MessageID, m.Payload, m.Delay = chosenID, latest, 0
 	first := enqueueJoined(t, db, m)
 	require.Equal(t, rig.Repeat(first), enqueueJoined(t, db, m))
 

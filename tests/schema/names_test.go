@@ -12,7 +12,7 @@ import (
 )
 
 // The search path of the sessions has no schema, so a statement that does not name its own fails.
-func TestC30_EveryStatementUsesTheTableItIsTold(t *testing.T) {
+func TestEveryStatementUsesTheTableItIsTold(t *testing.T) {
 	namings := map[string]gorm.Config{
 		"default naming": {},
 		"hostile naming": {
@@ -45,7 +45,7 @@ func TestC30_EveryStatementUsesTheTableItIsTold(t *testing.T) {
 	}
 }
 
-func TestC30_OutboxesInOneDatabaseKeepApart(t *testing.T) {
+func TestOutboxesInOneDatabaseKeepApart(t *testing.T) {
 	db := withSchema(t, "app", gorm.Config{})
 	outboxes := []outbox.Plugin{
 		{}, {Table: "outbox2"}, {Table: "app.outbox"}, {Table: "Outbox"},
@@ -64,7 +64,7 @@ func TestC30_OutboxesInOneDatabaseKeepApart(t *testing.T) {
 		case "app.outbox":
 			schema, table = "app", "outbox"
 		}
-		require.EqualValues(t, 8,
+		require.EqualValues(t, 9,
 			rig.Scalar[int](t, db,
 				`SELECT count(*) FROM pg_index WHERE indrelid = format('%I.%I', ?::text, ?::text)::regclass`,
 				schema, table), "indexes of %s", p.Table)
@@ -77,7 +77,7 @@ func TestC30_OutboxesInOneDatabaseKeepApart(t *testing.T) {
 	}
 }
 
-func TestC30_OutboxesInOneSQLiteFileKeepApart(t *testing.T) {
+func TestOutboxesInOneSQLiteFileKeepApart(t *testing.T) {
 	db := rig.OpenSQLite(
 		t,
 		gorm.Config{NamingStrategy: schema.NamingStrategy{TablePrefix: "pre_", SingularTable: true, NoLowerCase: true}},
@@ -95,6 +95,6 @@ func TestC30_OutboxesInOneSQLiteFileKeepApart(t *testing.T) {
 		rig.AfterLife(t, db, p)
 	}
 	require.EqualValues(
-		t, 21, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
+		t, 24, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
 	)
 }

@@ -90,6 +90,20 @@ func TestSchema_AMigrationBehindAReaderStopsNobody(t *testing.T) {
 	})
 }
 
+// A consumer locks the inbox and then the outbox, in the opposite order to a migration.
+func TestSchema_MigrateDoesNotDeadlockWithAConsumer(t *testing.T) {
+	db := rig.NewPostgres(t, gorm.Config{})
+	rig.Exec(t, db, "ALTER TABLE outbox DROP COLUMN copy_id; ALTER TABLE outbox_processed DROP COLUMN tenant_id")
+	consumer := rig.Begin(t, db)
+	require.NoError(t, consumer.Exec("LOCK TABLE outbox_processed IN ROW EXCLUSIVE MODE").Error)
+	migrated := make(chan error, 1)
+	go func() { migrated <- outbox.Migrate(db) }()
+	rig.WaitsForLock(t, db)
+	require.NoError(t, consumer.Exec("LOCK TABLE outbox IN ROW EXCLUSIVE MODE NOWAIT").Error)
+	require.NoError(t, consumer.Commit().Error)
+	require.NoError(t, <-migrated)
+}
+
 // A process that starts while somebody changes or locks the table does not wait.
 func TestSchema_MigrateOfACurrentTableTakesNoLock(t *testing.T) {
 	db := rig.NewPostgres(t, gorm.Config{})

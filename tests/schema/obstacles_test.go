@@ -37,6 +37,16 @@ func TestProcessor_WarnsOfASequenceBehindItsTable(t *testing.T) {
 	rig.Enqueue(t, db, rig.Mail("z"))
 }
 
+// A worker node of Citus draws its ids from 2^48 on, far ahead of the coordinator's sequence.
+func TestProcessor_DoesNotCompareTheSequenceOnCitus(t *testing.T) {
+	db := rig.NewPostgres(t, gorm.Config{})
+	rig.Enqueue(t, db, rig.Mail("x"))
+	rig.Exec(t, db, "UPDATE outbox SET id = 281474976710657")
+	rig.Exec(t, db, `INSERT INTO pg_extension (oid, extname, extowner, extnamespace, extrelocatable, extversion)
+		VALUES (4000000000, 'citus', 10, 11, false, '14.0')`)
+	require.Empty(t, warnings(t, db))
+}
+
 func TestProcessor_WarnsOfRowLevelSecurity(t *testing.T) {
 	db := rig.NewPostgres(t, gorm.Config{})
 	role := "tenant_" + rig.Scalar[string](t, db, "SELECT current_database()")

@@ -15,7 +15,7 @@ import (
 	"gorm.io/gorm"
 )
 
-func TestC33_ARestoredDumpGoesOn(t *testing.T) {
+func TestARestoredDumpGoesOn(t *testing.T) {
 	dsn := rig.CreateDatabase(t)
 	db := rig.OpenGorm(t, postgres.Open(dsn), gorm.Config{})
 	require.NoError(t, db.Use(outbox.Plugin{}))

@@ -151,7 +151,7 @@ func TestSQLiteRefusesATimeThatWouldComeLate(t *testing.T) {
 	}
 }
 
-// A UUIDv7 with an idempotency key looks like a record of commit be76d6c, unless replaces is set.
+// A UUIDv7 with an idempotency key looks like a record of release 0.1, unless replaces is set.
 func TestARowWithAKeyHasItsIDAsProviderKey(t *testing.T) {
 	t.Parallel()
 	const id = "019b5a10-7c00-7000-8000-000000000001"

@@ -123,7 +123,7 @@ func (w loggedDatabase) requireHidden(t *testing.T, texts ...any) {
 	}
 }
 
-func TestC39_NothingPrivateIsLogged(t *testing.T) {
+func TestNothingPrivateIsLogged(t *testing.T) {
 	answers := map[string]outbox.TransportFunc{
 		"sent": func(context.Context, outbox.Delivery) (string, error) { return "ok", nil },
 		"text": func(_ context.Context, d outbox.Delivery) (string, error) {
@@ -189,7 +189,7 @@ func mustExecQuietly(t *testing.T, db *gorm.DB, statement string) {
 	rig.Exec(t, db.Session(&gorm.Session{Logger: logger.Discard}), statement)
 }
 
-func TestC39_NothingPrivateInErrors(t *testing.T) {
+func TestNothingPrivateInErrors(t *testing.T) {
 	eachLoggedDatabase(t, func(t *testing.T, w loggedDatabase) {
 		_, err := outbox.Enqueue(w.db, private("x"))
 		require.ErrorIs(t, err, outbox.ErrNoTransaction)
@@ -230,7 +230,7 @@ type leakyPayload struct{}
 func (leakyPayload) MarshalJSON() ([]byte, error) { return nil, errors.New(secret + address) }
 
 // The database refuses the insert and the lookup of Enqueue in several ways.
-func TestC39_NothingPrivateWhenEnqueueFailsInSQL(t *testing.T) {
+func TestNothingPrivateWhenEnqueueFailsInSQL(t *testing.T) {
 	breaks := map[string]string{
 		"dropped column": "ALTER TABLE outbox DROP COLUMN recipient",
 		"dropped table":  "DROP TABLE outbox",
@@ -278,7 +278,7 @@ func merged(maps ...map[string]string) map[string]string {
 }
 
 // A column is dropped during a delivery, so that the outcome cannot be written.
-func TestC39_NothingPrivateWhenRecordingFailsInSQL(t *testing.T) {
+func TestNothingPrivateWhenRecordingFailsInSQL(t *testing.T) {
 	eachLoggedDatabase(t, func(t *testing.T, w loggedDatabase) {
 		rig.Enqueue(t, w.db, private("sent"))
 		p := w.processor(t, func(_ context.Context, d outbox.Delivery) (string, error) {
@@ -306,7 +306,7 @@ func TestC39_NothingPrivateWhenRecordingFailsInSQL(t *testing.T) {
 	})
 }
 
-func TestC39_NothingPrivateForOperators(t *testing.T) {
+func TestNothingPrivateForOperators(t *testing.T) {
 	eachLoggedDatabase(t, func(t *testing.T, w loggedDatabase) {
 		id := rig.Enqueue(t, w.db, private("x"))[0].ID
 		p := w.processor(t, func(_ context.Context, d outbox.Delivery) (string, error) {
@@ -346,8 +346,8 @@ func TestC39_NothingPrivateForOperators(t *testing.T) {
 	})
 }
 
-// TestC135_ErrorsAreStoredAsTheAppRevealsThem: what the function returns is in its column and nowhere else.
-func TestC135_ErrorsAreStoredAsTheAppRevealsThem(t *testing.T) {
+// TestErrorsAreStoredAsTheAppRevealsThem: what the function returns is in its column and nowhere else.
+func TestErrorsAreStoredAsTheAppRevealsThem(t *testing.T) {
 	eachLoggedDatabase(t, func(t *testing.T, w loggedDatabase) {
 		rig.Enqueue(t, w.db, private("x"))
 		p, err := outbox.NewProcessor(w.db, outbox.ProcessorConfig{

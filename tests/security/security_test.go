@@ -5,18 +5,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
-	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
-	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -181,92 +176,6 @@ func TestSecurity_NamesThatAreNoNamesAreRefused(t *testing.T) {
 	})
 }
 
-// sqlBlock is the SQL that the guide gives.
-var sqlBlock = regexp.MustCompile("(?s)```sql\n(.*?)```")
-
-// The roles get the rights that docs/security.md lists, and no more.
-func TestSecurity_RolesNeedFewRights(t *testing.T) {
-	r := rig.New(t)
-	guide, err := os.ReadFile("../../docs/security.md")
-	require.NoError(t, err)
-	blocks := sqlBlock.FindAllSubmatch(guide, -1)
-	require.Len(t, blocks, 1)
-	for _, role := range []string{"shop_app", "shop_replacer", "shop_worker", "shop_hooks", "shop_operator"} {
-		r.Exec("CREATE ROLE " + role + " LOGIN")
-		t.Cleanup(func() { r.Exec("DROP OWNED BY " + role); r.Exec("DROP ROLE " + role) })
-	}
-	r.Exec(string(blocks[0][1]))
-	as := func(role string) *gorm.DB { return r.Open(func(c *pgx.ConnConfig) { c.User = role }) }
-	app, worker, hooks, operator := as("shop_app"), as("shop_worker"), as("shop_hooks"), as("shop_operator")
-
-	message := outbox.Message{Topic: rig.Orders, Recipient: address, IdempotencyKey: "k"}
-	require.True(t, rig.Enqueue(t, app, message)[0].New)
-	require.False(t, rig.Enqueue(t, app, message, outbox.Message{Topic: rig.Orders})[0].New)
-	unsorted := func(key string) outbox.Message { return outbox.Message{Topic: "unserved", IdempotencyKey: key} }
-	withdrawn := rig.Enqueue(t, app, unsorted("2"), unsorted("1"))
-	require.NoError(t, operator.Transaction(func(tx *gorm.DB) error {
-		require.EqualValues(t, 1, mustCount(t)(outbox.Cancel(tx, outbox.Filter{IDs: []int64{withdrawn[1].ID}})))
-		return nil
-	}))
-	require.True(t, rig.Enqueue(t, app, unsorted("1"))[0].New)
-	failing := r.Processor(worker, outbox.ProcessorConfig{Transports: rig.Only(func(
-		_ context.Context, d outbox.Delivery,
-	) (string, error) {
-		return "id", map[bool]error{true: &policy.Failure{Category: policy.CategoryRejected}}[d.Recipient == address]
-	})})
-	require.Equal(t, outbox.Summary{Claimed: 2, Sent: 1, Rejected: 1}, failing.ProcessOnce(t.Context()))
-	require.NoError(t, hooks.Transaction(func(tx *gorm.DB) error {
-		_, err := outbox.ConsumeOnce(tx, "hooks", "1", func(tx *gorm.DB) error {
-			found, err := outbox.RecordReport(
-				tx, outbox.DeliveryReport{ExternalID: "id", Status: outbox.ReportBounced, At: time.Now()},
-			)
-			require.True(t, found)
-			return err
-		})
-		return err
-	}))
-	listed, err := outbox.List(operator, outbox.ListOptions{Filter: outbox.Filter{All: true}})
-	require.NoError(t, err)
-	require.Len(t, listed, 5)
-	_, err = outbox.Stats(operator)
-	require.NoError(t, err)
-	require.Zero(t, mustCount(t)(outbox.PurgeConsumed(operator, time.Hour)))
-	require.NoError(t, outbox.Pause(operator, outbox.Lane{Topic: rig.Orders}, outbox.PauseOptions{}))
-	resumed, err := outbox.Resume(operator, outbox.Lane{Topic: rig.Orders})
-	require.NoError(t, err)
-	require.True(t, resumed)
-	require.EqualValues(
-		t, 1, mustCount(t)(outbox.Redrive(operator, outbox.RedriveOptions{Filter: outbox.Filter{Topic: rig.Orders}})),
-	)
-	require.EqualValues(
-		t, 2, mustCount(t)(outbox.Purge(operator, outbox.PurgeOptions{Before: time.Now().Add(time.Hour)})),
-	)
-
-	require.Zero(t, mustCount(t)(outbox.ReleaseLeases(operator, "nobody")))
-
-	requireNoFurtherPrivileges(t, app, worker, hooks, operator)
-	requireReplaceAndDeadLetter(t, r, as("shop_replacer"), worker)
-
-	require.Regexp(t, `RunRetention[^;]*DELETE[^;]*outbox_processed[^;]*outbox_lanes`, string(blocks[0][1]))
-	r.Exec("GRANT DELETE ON outbox_processed TO shop_hooks; GRANT SELECT, INSERT, UPDATE ON outbox_lanes TO shop_hooks")
-	r.Exec("UPDATE outbox_processed SET processed_at = '2020-01-01'")
-	_, err = outbox.ApplyRetention(t.Context(), hooks, outbox.Retention{Consumed: time.Hour})
-	require.NoError(t, err)
-	require.Zero(t, rig.Count(t, r.DB, "outbox_processed"))
-}
-
-func requireReplaceAndDeadLetter(t *testing.T, r *rig.Rig, app, worker *gorm.DB) {
-	update := outbox.Message{Topic: "prices", OrderingKey: "product:1", Replace: true}
-	rig.Enqueue(t, app, update, update)
-	var calls atomic.Int32
-	p := r.Processor(worker, outbox.ProcessorConfig{Topics: map[string]outbox.TopicConfig{"prices": {
-		Transport:  outboxtest.NewRecorder(outboxtest.Refuse(policy.CategoryRejected, "")),
-		DeadLetter: func(*gorm.DB, outbox.Record) error { calls.Add(1); return nil },
-	}}})
-	require.Equal(t, outbox.Summary{Claimed: 1, Rejected: 1}, p.ProcessOnce(t.Context()))
-	require.EqualValues(t, 1, calls.Load())
-}
-
 // A row that somebody else has inserted cannot be told from a message. That is why the right to
 // insert must be guarded.
 func TestSecurity_WhoCanWriteTheTableCanSend(t *testing.T) {
@@ -307,25 +216,4 @@ func TestSecurity_AnAnswerOfAnySizeIsCut(t *testing.T) {
 	}
 	require.Less(t, log.Len(), 4096)
 	require.NotContains(t, log.String(), `\u001b`)
-}
-
-func requireNoFurtherPrivileges(t *testing.T, app, worker, hooks, operator *gorm.DB) {
-	const insert = "INSERT INTO outbox SELECT * FROM outbox"
-	for statement, roles := range map[string][]*gorm.DB{
-		"SELECT payload FROM outbox":           {app, hooks, operator},
-		"SELECT recipient FROM outbox":         {app, hooks, operator},
-		"UPDATE outbox SET recipient = 'x'":    {app, worker, hooks, operator},
-		"UPDATE outbox SET payload = '1'":      {app, worker, hooks, operator},
-		"UPDATE outbox SET topic = 'x'":        {app, worker, hooks, operator},
-		"UPDATE outbox SET status = 'pending'": {app, hooks},
-		"DELETE FROM outbox":                   {app, worker, hooks},
-		insert:                                 {worker, hooks, operator},
-		"ALTER TABLE outbox ADD COLUMN x int":  {app, worker, hooks, operator},
-	} {
-		for _, role := range roles {
-			require.ErrorContains(t, role.Exec(statement).Error, "42501", statement)
-		}
-	}
-	_, err := outbox.List(operator, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
-	require.ErrorContains(t, err, "42501")
 }

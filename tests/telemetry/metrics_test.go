@@ -19,9 +19,9 @@ import (
 	"gorm.io/gorm"
 )
 
-// TestC205_TelemetryHoldsNothingPrivate looks for the private parts of a message in every span,
+// TestTelemetryHoldsNothingPrivate looks for the private parts of a message in every span,
 // metric and line of the log.
-func TestC205_TelemetryHoldsNothingPrivate(t *testing.T) {
+func TestTelemetryHoldsNothingPrivate(t *testing.T) {
 	tel := newTelemetry(t, oteloutbox.Options{})
 	db := tel.install(t)
 	m := outbox.Message{
@@ -58,9 +58,9 @@ func TestC205_TelemetryHoldsNothingPrivate(t *testing.T) {
 	require.NotContains(t, told+string(metrics), "canary")
 }
 
-// TestC206_MetricsHaveBoundedSeries: ten thousand topics and categories of an app do not fill the
+// TestMetricsHaveBoundedSeries: ten thousand topics and categories of an app do not fill the
 // metrics system.
-func TestC206_MetricsHaveBoundedSeries(t *testing.T) {
+func TestMetricsHaveBoundedSeries(t *testing.T) {
 	tel := newTelemetry(t, oteloutbox.Options{})
 	for i := range 10_000 {
 		name := fmt.Sprintf("name-%d", i)
@@ -84,9 +84,9 @@ func TestC206_MetricsHaveBoundedSeries(t *testing.T) {
 	require.Less(t, len(metrics["messaging.process.duration"]), 200)
 }
 
-// TestC207_TheBacklogIsAskedOncePerInterval: readers share an answer, topics that are empty report
+// TestTheBacklogIsAskedOncePerInterval: readers share an answer, topics that are empty report
 // zero, and an outage ends the series without an error, which would cost those of the whole process.
-func TestC207_TheBacklogIsAskedOncePerInterval(t *testing.T) {
+func TestTheBacklogIsAskedOncePerInterval(t *testing.T) {
 	tel := newTelemetry(t, oteloutbox.Options{Interval: time.Hour})
 	db := tel.install(t)
 	require.NoError(t, tel.Backlog(db))
@@ -119,8 +119,8 @@ func TestC207_TheBacklogIsAskedOncePerInterval(t *testing.T) {
 	require.ErrorContains(t, told, "stats")
 }
 
-// TestC209_AHeldTopicSaysSo: an alert on its age can leave it out.
-func TestC209_AHeldTopicSaysSo(t *testing.T) {
+// TestAHeldTopicSaysSo: an alert on its age can leave it out.
+func TestAHeldTopicSaysSo(t *testing.T) {
 	tel := newTelemetry(t, oteloutbox.Options{Interval: 1})
 	db := tel.install(t)
 	require.NoError(t, tel.Backlog(db))
@@ -168,4 +168,15 @@ func TestMetricsAndSpansNameTheDatabase(t *testing.T) {
 	for _, span := range tel.spans.Ended() {
 		require.Equal(t, "shop:-80/outbox", attrs(span.Attributes())["outbox.table"])
 	}
+}
+
+func TestFailedDeadLetterCallsAreCounted(t *testing.T) {
+	tel := newTelemetry(t, oteloutbox.Options{})
+	db := tel.install(t)
+	p := processor(t, db, new(bytes.Buffer), rig.ByType, outbox.TopicConfig{
+		DeadLetter: func(*gorm.DB, outbox.Record) error { return errPlain },
+	})
+	enqueue(t.Context(), t, db, order("rejected"), order("rejected"), order("sent"))
+	p.ProcessOnce(t.Context())
+	require.EqualValues(t, 2, total(tel.collect(t)["outbox.processor.dead_letter_errors"], "outbox.table", "outbox"))
 }

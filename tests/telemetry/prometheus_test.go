@@ -3,7 +3,6 @@ package telemetry
 import (
 	"encoding/json"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/VictoriaMetrics/metricsql"
 	"github.com/gorm-outbox/outbox"
-	"github.com/gorm-outbox/outbox/internal/testbin"
 	"github.com/gorm-outbox/outbox/oteloutbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/prometheus/client_golang/prometheus"
@@ -124,9 +122,9 @@ func expressions(t *testing.T) (found []string) {
 	return found
 }
 
-// TestC208_TheDashboardAndTheAlertsMatchTheMetrics: every metric, label and value that they name is
+// TestTheDashboardAndTheAlertsMatchTheMetrics: every metric, label and value that they name is
 // exported, and every exported metric is on the dashboard and in the guide.
-func TestC208_TheDashboardAndTheAlertsMatchTheMetrics(t *testing.T) {
+func TestTheDashboardAndTheAlertsMatchTheMetrics(t *testing.T) {
 	exported, used := scrape(t), map[string]bool{}
 	for _, expr := range expressions(t) {
 		expr = strings.ReplaceAll(expr, "$__rate_interval", "5m")
@@ -159,15 +157,6 @@ func TestC208_TheDashboardAndTheAlertsMatchTheMetrics(t *testing.T) {
 		require.True(t, used[family(name)], "%s is in no panel and no alert", name)
 		require.Contains(t, string(guide), "`"+family(name)+"`", "the guide does not name it")
 	}
-}
-
-// TestAlertsFireForWhatNeedsSomebody runs the cases of testdata/rules.yml.
-func TestAlertsFireForWhatNeedsSomebody(t *testing.T) {
-	rig.Long(t, "promtool")
-	promtool, err := testbin.Find("promtool")
-	require.NoError(t, err)
-	said, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "testdata/rules.yml").CombinedOutput()
-	require.NoError(t, err, "%s", said)
 }
 
 // family is the metric that a series of a histogram belongs to.

@@ -163,7 +163,7 @@ func together(n int64, transport outbox.Transport) outbox.Transport {
 
 // The provider refuses the account, or its quota is used up, for an hour. Every message waits, none
 // is rejected, and all are sent afterwards.
-func TestC113_FaultsOfTheAccountEndNoMessage(t *testing.T) {
+func TestFaultsOfTheAccountEndNoMessage(t *testing.T) {
 	const n = 5
 	for _, c := range []struct {
 		command, reply string
@@ -196,7 +196,7 @@ func TestC113_FaultsOfTheAccountEndNoMessage(t *testing.T) {
 	}
 }
 
-func TestC113_FaultsOfTheResendAccountEndNoMessage(t *testing.T) {
+func TestFaultsOfTheResendAccountEndNoMessage(t *testing.T) {
 	for _, c := range []struct {
 		status int
 		name   string
@@ -230,7 +230,7 @@ func TestC113_FaultsOfTheResendAccountEndNoMessage(t *testing.T) {
 
 // The recipient's domain goes over the wire in ASCII, the long subject folded, and the message is
 // sent.
-func TestC112_InternationalDomainsAndLongSubjectsAreSent(t *testing.T) {
+func TestInternationalDomainsAndLongSubjectsAreSent(t *testing.T) {
 	r, double := rig.New(t), newMailDouble(t)
 	long := strings.Repeat("x", 2000)
 	r.Enqueue(1, outbox.Message{Topic: mails, Type: long[:190], Recipient: "Jürgen <ok@bücher.test>", Payload: long})
@@ -244,7 +244,7 @@ func TestC112_InternationalDomainsAndLongSubjectsAreSent(t *testing.T) {
 
 // A server without SMTPUTF8 cannot take the address, and the failure says so. Other messages are
 // sent.
-func TestC112_ALocalPartThatTheServerCannotTakeIsNamed(t *testing.T) {
+func TestALocalPartThatTheServerCannotTakeIsNamed(t *testing.T) {
 	r, double := rig.New(t), newMailDouble(t)
 	r.Enqueue(1, outbox.Message{Topic: mails, Type: "welcome", Recipient: "peña@example.test", Payload: 1})
 	r.Enqueue(1, outbox.Message{Topic: mails, Type: "welcome", Recipient: "ana@example.test", Payload: 1})

@@ -34,7 +34,7 @@ func invoicesBy(t testing.TB, open email.Open, sender email.Sender) outbox.Trans
 
 // The attachment arrives unchanged. When the answer is lost, the repeat has the same key and the
 // same bytes.
-func TestC114_AttachmentsArriveAsTheyAre(t *testing.T) {
+func TestAttachmentsArriveAsTheyAre(t *testing.T) {
 	r, double, server := rig.New(t), newResendDouble(t), newMailDouble(t)
 	pdf := []byte("%PDF\x00\xff\r\n.\r\n")
 	open := email.Files(fstest.MapFS{"7.pdf": {Data: pdf}})
@@ -66,7 +66,7 @@ func TestC114_AttachmentsArriveAsTheyAre(t *testing.T) {
 
 // A file that does not exist ends its message, and the failure names it. A file that cannot be read
 // at the moment delays the message.
-func TestC114_AttachmentsThatCannotBeHad(t *testing.T) {
+func TestAttachmentsThatCannotBeHad(t *testing.T) {
 	r, server := rig.New(t), newMailDouble(t)
 	var away atomic.Bool
 	away.Store(true)

@@ -20,7 +20,7 @@ import (
 // shortTimeout is the shortest timeout that a processor allows for an attempt.
 const shortTimeout = time.Second
 
-func TestC34_AServerThatFallsSilentCostsOneTimeout(t *testing.T) {
+func TestAServerThatFallsSilentCostsOneTimeout(t *testing.T) {
 	const drips = "HTTP/1.1 200 OK\r\nContent-Length: 12\r\n\r\n{\"id\":\"one\"}"
 	good := newResendDouble(t)
 	mailServer := tcpServer(t, smtpUpTo(""))
@@ -82,7 +82,8 @@ func deliverPastSilence(r *rig.Rig, send outbox.TransportFunc) {
 	stop()
 }
 
-func TestC35_ARepeatOfAnAcceptedMailIsRecognised(t *testing.T) {
+// After a lost response, the next attempt must have the same key and the same bytes.
+func TestARepeatOfAnAcceptedMailIsRecognised(t *testing.T) {
 	r, double := rig.New(t), newResendDouble(t)
 	messages := []outbox.Message{
 		{TenantID: "club-1", IdempotencyKey: "welcome-7"}, {TenantID: "club-1", IdempotencyKey: "welcome-8"},
@@ -133,7 +134,7 @@ func TestC35_ARepeatOfAnAcceptedMailIsRecognised(t *testing.T) {
 
 // A provider forgets keys after a while. Whether to repeat a message that may have been sent before
 // that is for a person to decide.
-func TestC35_NoRepeatAfterTheKeyIsForgotten(t *testing.T) {
+func TestNoRepeatAfterTheKeyIsForgotten(t *testing.T) {
 	r, double := rig.New(t), newResendDouble(t)
 	processor := r.Processor(r.Open(), outbox.ProcessorConfig{
 		Transports: map[string]outbox.Transport{mails: resendAt(t, double.address())}, Timeout: shortTimeout,
@@ -167,7 +168,7 @@ func TestC35_NoRepeatAfterTheKeyIsForgotten(t *testing.T) {
 }
 
 // SMTP has no keys. The copies have the same Message-ID.
-func TestC35_CopiesOfAMailHaveOneMessageID(t *testing.T) {
+func TestCopiesOfAMailHaveOneMessageID(t *testing.T) {
 	r := rig.New(t)
 	ids := make(chan string, 10)
 	server := func(last string) outbox.Transport {

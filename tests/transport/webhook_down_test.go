@@ -26,6 +26,7 @@ const (
 type twoEndpoints struct {
 	recovered atomic.Bool
 	hung      atomic.Int64
+	latency   time.Duration  // of a response
 	healthy   chan time.Time // gets the time of each request to healthyURL
 }
 
@@ -37,6 +38,7 @@ func (e *twoEndpoints) RoundTrip(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, fmt.Errorf("%v: %w", r.URL, r.Context().Err())
 	}
+	rig.Pass(e.latency)
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
@@ -188,4 +190,27 @@ func TestProcessAllGetsPastADeadEndpointWithDefaultSettings(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The endpoint has been down for a day, and its messages have one attempt left.
+func TestARedriveAfterARecoverySendsEverything(t *testing.T) {
+	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+		p, e := behindDeadEndpoint(r, outbox.Message{}, outbox.TopicConfig{}, time.Minute)
+		p.ProcessAll(t.Context())
+		r.Exec(`UPDATE outbox SET attempts = max_attempts - 1, created_at = now() - interval '1 day',
+			due_at = now() + interval '5 hours' WHERE status = 'pending'`)
+		e.latency = time.Second
+		e.recovered.Store(true)
+		rig.Pass(time.Hour)
+
+		n, err := outbox.Redrive(r.DB, outbox.RedriveOptions{
+			Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}},
+		})
+		require.NoError(t, err)
+		require.EqualValues(t, 200, n)
+		first := p.ProcessAll(t.Context())
+		require.Zero(t, first.Failed+first.Retried)
+		r.Exec("UPDATE outbox SET due_at = due_at - interval '1 minute' WHERE status = 'pending'")
+		require.Equal(t, 200, first.Sent+p.ProcessAll(t.Context()).Sent, "within a Cooldown")
+	})
 }

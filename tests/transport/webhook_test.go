@@ -136,7 +136,7 @@ func requireEnd(t testing.TB, record outbox.Record, status outbox.Status, catego
 	require.Equal(t, code, *record.LastErrorCode, record.Recipient)
 }
 
-func TestC36_RedirectsAreNotFollowed(t *testing.T) {
+func TestRedirectsAreNotFollowed(t *testing.T) {
 	t.Parallel()
 	r, inner, outer := rig.New(t), newHooks(t), newHooks(t)
 	outer.redirect = inner.URL + "/200"
@@ -154,7 +154,7 @@ func TestC36_RedirectsAreNotFollowed(t *testing.T) {
 	require.Empty(t, inner.received())
 }
 
-func TestC36_InnerAddressesAreRefusedBeforeTheyAreConnectedTo(t *testing.T) {
+func TestInnerAddressesAreRefusedBeforeTheyAreConnectedTo(t *testing.T) {
 	t.Parallel()
 	r, inner := rig.New(t), newHooks(t)
 	connected := make(chan net.Addr, 100)
@@ -183,7 +183,7 @@ func TestC36_InnerAddressesAreRefusedBeforeTheyAreConnectedTo(t *testing.T) {
 	require.Empty(t, inner.received())
 }
 
-func TestC36_InnerAddressesCanBeAllowed(t *testing.T) {
+func TestInnerAddressesCanBeAllowed(t *testing.T) {
 	t.Parallel()
 	r, inner := rig.New(t), newHooks(t)
 	cfg := inner.config()
@@ -195,10 +195,10 @@ func TestC36_InnerAddressesCanBeAllowed(t *testing.T) {
 	require.Len(t, inner.received(), 2)
 }
 
-// TestC115_AKeptConnectionIsReusedAndStillGuarded moves a name to an inner address while a
+// TestAKeptConnectionIsReusedAndStillGuarded moves a name to an inner address while a
 // connection to the endpoint is kept. The connection stays where it was checked, and the next one
 // is refused.
-func TestC115_AKeptConnectionIsReusedAndStillGuarded(t *testing.T) {
+func TestAKeptConnectionIsReusedAndStillGuarded(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	h, opened := newCountedHooks(t)
@@ -305,7 +305,7 @@ func (n *nameserver) answer(query []byte) []byte {
 	return answer
 }
 
-func TestC37_AnswersAreToldApart(t *testing.T) {
+func TestAnswersAreToldApart(t *testing.T) {
 	t.Parallel()
 	r, h := rig.New(t), newHooks(t)
 	closed := httptest.NewTLSServer(http.NotFoundHandler())
@@ -354,9 +354,9 @@ func TestC37_AnswersAreToldApart(t *testing.T) {
 	require.Empty(t, gone)
 }
 
-// TestC116_AnEndpointsQuotaIsWaitedFor has one endpoint answer that its quota is used up for ten
+// TestAnEndpointsQuotaIsWaitedFor has one endpoint answer that its quota is used up for ten
 // minutes. Its message is due after that, and the message to another endpoint is sent.
-func TestC116_AnEndpointsQuotaIsWaitedFor(t *testing.T) {
+func TestAnEndpointsQuotaIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	r, h := rig.New(t), newHooks(t)
 	records := deliverHooks(r, h.config(), h.URL+"/quota", h.URL+"/200")

@@ -105,7 +105,7 @@ func sendWhatsApps(r *rig.Rig, cfg outbox.ProcessorConfig, recipients ...string)
 	return records
 }
 
-func TestC38_WhatsAppCodesAreToldApart(t *testing.T) {
+func TestWhatsAppCodesAreToldApart(t *testing.T) {
 	t.Parallel()
 	const backoff = 10 * time.Second
 	tests := []struct {
@@ -157,7 +157,7 @@ func TestC38_WhatsAppCodesAreToldApart(t *testing.T) {
 
 // The provider has no keys by which to recognise a repeat. Where a topic is delivered at most once,
 // the message ends; a known refusal is tried again.
-func TestC35_AWhatsAppWhoseAnswerIsLost(t *testing.T) {
+func TestAWhatsAppWhoseAnswerIsLost(t *testing.T) {
 	t.Parallel()
 	const lost, cut, busy, unreadable = "5491100000001", "5491100000002", "5491100000003", "5491100000004"
 	for _, once := range []bool{true, false} {
@@ -202,7 +202,7 @@ func TestC35_AWhatsAppWhoseAnswerIsLost(t *testing.T) {
 }
 
 // The failure comes by webhook, several times and concurrently.
-func TestC38_WhatIsAcceptedMayStillFail(t *testing.T) {
+func TestWhatIsAcceptedMayStillFail(t *testing.T) {
 	t.Parallel()
 	r, api := rig.New(t), newWhatsAppAPI(t)
 	sendWhatsApps(r, outbox.ProcessorConfig{Transports: api.transport(t)}, "5491100000001", "5491100000002")

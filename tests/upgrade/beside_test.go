@@ -8,16 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
-	"gorm.io/driver/mysql"
-	"gorm.io/driver/postgres"
-	"gorm.io/gorm"
 )
 
 // TestWorkersOfTwoReleasesShareATable is what happens during a deploy: a process of this release
@@ -29,12 +26,16 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 		"e405c32": {"postgres", "sqlite"},
 		"be76d6c": {"postgres", "mariadb", "sqlite"},
 		"4f0f208": {"postgres", "mariadb", "sqlite"},
+		"981db7b": {"postgres", "mariadb", "sqlite"},
 	} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildEarlier(t, commit)
 			for _, engine := range engines {
 				t.Run(engine, func(t *testing.T) { shareATable(t, program, engine, commit != "e405c32") })
-				if commit == "4f0f208" {
+				if commit != "e405c32" {
+					t.Run(engine+" rolled back", func(t *testing.T) { upgradeAndRollBack(t, program, engine) })
+				}
+				if commit == "4f0f208" || commit == "981db7b" {
 					t.Run(engine+" with new features", func(t *testing.T) {
 						useNewFeatures(t, program, engine)
 					})
@@ -44,24 +45,14 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 	}
 }
 
-// emptyDatabase returns a new database of an engine and its DSN.
-func emptyDatabase(t *testing.T, engine string) (db *gorm.DB, dsn string) {
-	open := sqlite.Open
-	switch engine {
-	case "postgres":
-		open, dsn = postgres.Open, rig.CreateDatabase(t)
-	case "mariadb":
-		open, dsn = mysql.Open, rig.MariaDBDSN(t)
-	default:
-		dsn = rig.SQLiteDSN(filepath.Join(t.TempDir(), "app.db"))
-	}
-	return rig.OpenGorm(t, open(dsn), gorm.Config{}), dsn
-}
+// indexAdvice is no problem. Release 0.3 logs it on a busy MariaDB, with or without an upgrade.
+var indexAdvice = regexp.MustCompile(`.*an index would deliver new messages sooner.*\n`)
 
 // startEarlier starts the program and waits for its first delivery. The returned function stops it,
 // and requires that it has logged no problem.
 func startEarlier(t *testing.T, program string, args ...string) (stop func()) {
 	earlier := exec.CommandContext(t.Context(), program, args...)
+	earlier.Env = append(os.Environ(), quickExit)
 	var complaints bytes.Buffer
 	earlier.Stderr = &complaints
 	input, err := earlier.StdinPipe()
@@ -72,7 +63,7 @@ func startEarlier(t *testing.T, program string, args ...string) (stop func()) {
 	stop = func() {
 		require.NoError(t, input.Close())
 		require.NoError(t, earlier.Wait(), &complaints)
-		require.Empty(t, complaints.String())
+		require.Empty(t, indexAdvice.ReplaceAllString(complaints.String(), ""))
 	}
 	if !bufio.NewScanner(output).Scan() {
 		stop()
@@ -84,7 +75,8 @@ func startEarlier(t *testing.T, program string, args ...string) (stop func()) {
 // shareATable uses ordering keys and idempotency keys only if the earlier release treats them as
 // this one does.
 func shareATable(t *testing.T, program, engine string, withKeys bool) {
-	db, dsn := emptyDatabase(t, engine)
+	d := emptyDatabase(t, engine)
+	db, dsn := d.DB, d.dsn
 	journal := rig.NewJournal(t)
 	stopEarlier := startEarlier(t, program, db.Name(), dsn, journal.Path())
 	require.NoError(t, db.Use(outbox.Plugin{}))
@@ -115,7 +107,7 @@ func shareATable(t *testing.T, program, engine string, withKeys bool) {
 	last := receipts[len(receipts)-1].ID
 	r.Await("all are sent", func() bool { return r.Count("status <> 'sent' AND id <= ?", last) == 0 })
 	stop()
-	requireBytesAsJSON(t, r)
+	requireBytesArrive(t, r)
 	stopEarlier()
 	journal.RequireOnceEach(t, receipts)
 	for _, record := range r.Records() {
@@ -132,13 +124,18 @@ func shareATable(t *testing.T, program, engine string, withKeys bool) {
 	}
 }
 
-// requireBytesAsJSON leaves a binary payload to the earlier worker, which sends its stored form.
-func requireBytesAsJSON(t *testing.T, r *rig.Rig) {
-	b := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff}}
+// requireBytesArrive leaves a binary payload to the earlier worker, which sends it as it is or, before
+// release 0.3, in its stored form.
+func requireBytesArrive(t *testing.T, r *rig.Rig) {
+	b := outbox.Bytes{ContentType: "application/avro", Data: []byte("raw")}
 	id := rig.Enqueue(t, r.DB, outbox.Message{Topic: "wire", Payload: b})[0].ID
 	r.Await("the bytes are sent", func() bool { return r.Count("status = 'sent' AND id = ?", id) == 1 })
 	sent := rig.Scalar[string](t, r.DB, "SELECT external_id FROM outbox WHERE topic = 'wire'")
 	kind, body, _ := strings.Cut(sent, " ")
+	if kind == b.ContentType {
+		require.Equal(t, string(b.Data), body)
+		return
+	}
 	require.Equal(t, "application/json", kind)
 	got, err := outbox.Decode[outbox.Bytes](outbox.Delivery{Payload: []byte(body)})
 	require.NoError(t, err)

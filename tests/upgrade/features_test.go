@@ -13,7 +13,8 @@ import (
 // useNewFeatures has both releases deliver messages with a MessageID, a Route and Replace. Each has
 // a copy that fails in the earlier worker, and must reach the DeadLetter function of this release.
 func useNewFeatures(t *testing.T, program, engine string) {
-	db, dsn := emptyDatabase(t, engine)
+	d := emptyDatabase(t, engine)
+	db, dsn := d.DB, d.dsn
 	journal := rig.NewJournal(t)
 	stopEarlier := startEarlier(t, program, db.Name(), dsn, journal.Path(), "failing")
 	route := outbox.RouteByType(map[string][]string{"price": {rig.Orders, "failing"}})

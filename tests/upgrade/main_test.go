@@ -15,7 +15,13 @@ const payload = `{"amount": 12345678901234567890.10, "name": "Zoë 🚚"}`
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	os.Exit(rig.Main(m))
+	var err error
+	if bin, err = os.MkdirTemp("", "outbox-upgrade"); err != nil {
+		panic(err)
+	}
+	code := rig.Main(m)
+	_ = os.RemoveAll(bin)
+	os.Exit(code)
 }
 
 // configuration delivers every topic of the dumps through one transport.

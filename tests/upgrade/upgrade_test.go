@@ -1,27 +1,24 @@
 // Package upgrade tests that this release opens what earlier ones have stored.
 //
-// The dumps in testdata are named after the commit that wrote them. To add one when the format
-// changes, run
+// The dumps in testdata are named after the commit that wrote them. docs/upgrading.md has their
+// versions; e405c32 is a prototype from before 0.1. To add one when the format changes, run
 //
 //	go test ./upgrade -run TestUpgrade -write "$(git rev-parse --short HEAD)"
 //
-// and wait two minutes until the lease in it has ended. It needs pg_dump, mariadb-dump and
-// sqlite3. The dumps of be76d6c and 4f0f208 come from this program,
-// and those of e405c32 from one without ordering keys and lanes, which it did not have.
+// and wait two minutes until the lease in it has ended. It needs pg_dump, mariadb-dump,
+// mysqldump and sqlite3. Older dumps leave out the features that their commit did not have.
+// Release 0.1 cannot finish an attempt on MySQL 8.4, so that dump has the tables that it creates
+// there and the rows of its dump of MariaDB.
 package upgrade
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
-	"gorm.io/driver/mysql"
 	"gorm.io/gorm"
 )
 
@@ -31,18 +28,18 @@ func TestUpgrade(t *testing.T) {
 		return
 	}
 	t.Parallel()
-	dumps, err := filepath.Glob("testdata/*.sql")
-	require.NoError(t, err)
-	require.NotEmpty(t, dumps)
-	for _, dump := range dumps {
-		name := strings.TrimSuffix(filepath.Base(dump), ".sql")
+	for _, name := range dumps(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			db := load(t, dump)
+			db := load(t, name).DB
 			stored := types(t, db, "")
-			require.NoError(t, db.Use(outbox.Plugin{}))
+			require.NoError(t, db.Use(dumpPlugin))
 			require.NoError(t, outbox.Migrate(db))
-			require.Zero(t, rig.Scalar[int](t, db, "SELECT count(batch_ids) FROM outbox"))
+			if strings.HasPrefix(name, "981db7b") {
+				checkFeatures(t, db)
+			} else {
+				require.Zero(t, rig.Scalar[int](t, db, "SELECT count(batch_ids) FROM outbox"))
+			}
 			checkContent(t, db)
 			checkDeliveries(t, db, stored)
 			require.Equal(t, stored, types(t, db, ""), "no record is lost")
@@ -50,60 +47,11 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// TestUpgradeByStatements is for applications that migrate with another tool.
-func TestUpgradeByStatements(t *testing.T) {
-	t.Parallel()
-	guide, err := os.ReadFile("../../docs/upgrading.md")
-	require.NoError(t, err)
-	alter := ""
-	for _, block := range strings.Split(string(guide), "```sql\n")[1:] {
-		statements, _, _ := strings.Cut(block, "```")
-		alter = statements + alter // the guide begins with the newest release
-	}
-	require.NotEmpty(t, alter, "the statements for MySQL")
-	for _, upgrade := range []struct{ dump, dialect, before string }{
-		{"postgres", "postgres", ""}, {"mariadb", "mysql", alter},
-	} {
-		t.Run(upgrade.dump, func(t *testing.T) {
-			t.Parallel()
-			db := load(t, "testdata/be76d6c-"+upgrade.dump+".sql")
-			stored := types(t, db, "")
-			statements, err := outbox.MigrationSQL(upgrade.dialect, outbox.Plugin{})
-			require.NoError(t, err)
-			rig.Exec(t, db, upgrade.before+statements)
-			require.NoError(t, db.Use(outbox.Plugin{SkipMigrate: true}))
-			require.Zero(t, rig.Scalar[int](t, db, "SELECT count(batch_ids) FROM outbox"))
-			checkContent(t, db)
-			checkDeliveries(t, db, stored)
-		})
-	}
-}
-
-// load opens a database with the content of a dump.
-func load(t *testing.T, file string) *gorm.DB {
-	dump, err := os.ReadFile(file)
-	require.NoError(t, err)
-	var dialector gorm.Dialector
-	switch {
-	case strings.HasSuffix(file, "-postgres.sql"):
-		dialector = rig.SimplePostgres(t)
-	case strings.HasSuffix(file, "-mariadb.sql"):
-		dialector = mysql.Open(rig.MariaDBDSN(t) + "&multiStatements=true")
-	default:
-		dialector = sqlite.Open(rig.SQLiteDSN(filepath.Join(t.TempDir(), "app.db")))
-	}
-	db := rig.OpenGorm(t, dialector, gorm.Config{})
-	content := string(dump)
-	if db.Name() == "mysql" { // a strict server refuses the dumped values of generated columns
-		content = "SET sql_mode = '';" + content + "SET sql_mode = DEFAULT"
-	}
-	rig.Exec(t, db, content)
-	return db
-}
-
-// types returns the types of the stored messages that match a condition, sorted.
+// types returns the types of the stored messages that match a condition, sorted. It leaves out
+// those of writeFeatures.
 func types(t *testing.T, db *gorm.DB, where string) (found []string) {
-	require.NoError(t, db.Table("outbox").Where(where).Order("type").Pluck("type", &found).Error)
+	common := db.Table("outbox").Where("tenant_id <> ?", featureTenant)
+	require.NoError(t, common.Where(where).Order("type").Pluck("type", &found).Error)
 	return found
 }
 
@@ -119,7 +67,7 @@ func checkContent(t *testing.T, db *gorm.DB) {
 	require.NoError(t, db.Take(&rejected, "type = 'rejected'").Error)
 	require.Equal(t, outbox.StatusRejected, rejected.Status)
 	require.Equal(t, "no_such_user", *rejected.LastErrorCode)
-	for _, attempt := range rejected.History { // e405c32 kept none
+	for _, attempt := range rejected.History { // the prototype kept none
 		require.Equal(t, "no_such_user", attempt.Code)
 	}
 	again := rig.Enqueue(t, db, rig.Keyed("again", "acme", "order:1"))
@@ -145,7 +93,7 @@ func checkDeliveries(t *testing.T, db *gorm.DB, stored []string) {
 		t.Helper()
 		require.Zero(t, processor.ProcessAll(t.Context()).Errors)
 		for _, kind := range more {
-			if slices.Contains(stored, kind) { // e405c32 had neither ordering keys nor lanes
+			if slices.Contains(stored, kind) { // the prototype had neither ordering keys nor lanes
 				delivered = append(delivered, kind)
 			}
 		}
@@ -183,9 +131,9 @@ func checkAttempts(t *testing.T, box *rig.Mailbox) {
 			require.Equal(t, map[string]string{"traceparent": "00-1"}, d.Headers)
 			require.Equal(t, "ann@example.com", d.Recipient)
 		case "retrying":
-			key := "acme:order:2"
-			if strings.Contains(t.Name(), "4f0f208") { // the first to use the message id
-				key = d.MessageID
+			key := d.MessageID
+			if strings.Contains(t.Name(), "be76d6c") || strings.Contains(t.Name(), "e405c32") {
+				key = "acme:order:2"
 			}
 			require.Equal(t, key, d.ProviderKey)
 			require.Equal(t, 2, d.Attempt)

@@ -25,21 +25,16 @@ import (
 // writeDumps writes what this commit stores into a dump for each engine.
 func writeDumps(t *testing.T, commit string) {
 	pg := rig.CreateDatabase(t)
-	maria := rig.MariaDBDSN(t)
+	maria, my := rig.MariaDBDSN(t), rig.MySQLDSN(t)
 	lite := filepath.Join(t.TempDir(), "app.db")
-	address, err := driver.ParseDSN(maria)
-	require.NoError(t, err)
-	host, port, _ := strings.Cut(address.Addr, ":")
 	for _, engine := range []struct {
 		name      string
 		dialector gorm.Dialector
 		dump      []string
 	}{
 		{"postgres", postgres.Open(pg), []string{"pg_dump", "--inserts", "--no-owner", "--dbname", pg}},
-		{"mariadb", mysql.Open(maria), []string{
-			"mariadb-dump", "--compact", "--host", host, "--port", port, "--user", address.User,
-			address.DBName,
-		}},
+		{"mariadb", mysql.Open(maria), dumpCommand(t, "mariadb-dump", maria)},
+		{"mysql", mysql.Open(my), dumpCommand(t, "mysqldump", my)},
 		{"sqlite", sqlite.Open(rig.SQLiteDSN(lite)), []string{"sqlite3", lite, ".dump"}},
 	} {
 		writeStates(t, rig.OpenGorm(t, engine.dialector, gorm.Config{}))
@@ -47,6 +42,15 @@ func writeDumps(t *testing.T, commit string) {
 		require.NoError(t, err)
 		file := filepath.Join("testdata", commit+"-"+engine.name+".sql")
 		require.NoError(t, os.WriteFile(file, loadable(string(dump)), 0o644))
+	}
+}
+
+func dumpCommand(t *testing.T, program, dsn string) []string {
+	address, err := driver.ParseDSN(dsn)
+	require.NoError(t, err)
+	host, port, _ := strings.Cut(address.Addr, ":")
+	return []string{
+		program, "--compact", "--host", host, "--port", port, "--user", address.User, address.DBName,
 	}
 }
 
@@ -67,7 +71,7 @@ func loadable(dump string) []byte {
 // writeStates leaves one message in each state, and what operators and consumers leave behind. The
 // type of a message is its fate.
 func writeStates(t *testing.T, db *gorm.DB) {
-	require.NoError(t, db.Use(outbox.Plugin{}))
+	require.NoError(t, db.Use(dumpPlugin))
 	news := outbox.Lane{Topic: "news"}
 	require.NoError(t, outbox.Pause(db, news, outbox.PauseOptions{Note: "by Ann"}))
 	blue := outbox.Lane{Topic: "email", TenantID: "blue"}
@@ -112,10 +116,11 @@ func writeStates(t *testing.T, db *gorm.DB) {
 		outbox.Message{Topic: "orders", Type: "second", OrderingKey: "order:2"},
 		outbox.Message{Topic: "push", Type: "leased"},
 	)
+	writeFeatures(t, db)
 	lease(t, db)
 }
 
-// lease leaves the last message with a worker that does not answer before the end of the test.
+// lease leaves the message of the topic push with a worker that does not answer before the end of the test.
 func lease(t *testing.T, db *gorm.DB) {
 	sending, answer := make(chan struct{}), make(chan struct{})
 	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{

@@ -15,7 +15,7 @@ import (
 )
 
 // Messages wait while the provider refuses the account. All are sent when the account works again.
-func TestC92_RefusedCredentialsKillNoMessage(t *testing.T) {
+func TestRefusedCredentialsKillNoMessage(t *testing.T) {
 	t.Parallel()
 	for _, category := range []policy.Category{policy.CategoryCredentials, policy.CategoryBilling} {
 		t.Run(string(category), func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 )
 
 // The wait reaches the column due_at unchanged, also after a thousand attempts.
-func TestC13_AThousandthAttemptWaitsLikeATenth(t *testing.T) {
+func TestAThousandthAttemptWaitsLikeATenth(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	r.Enqueue(2, outbox.Message{MaxAttempts: 1000})

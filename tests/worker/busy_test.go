@@ -15,7 +15,7 @@ import (
 // Another connection holds the write lock of SQLite several times while a worker drains a backlog,
 // each time for longer than the worker's statements wait. The claims and writes that fail as busy
 // delay the drain and cost no delivery.
-func TestC119_ADrainGoesOnAfterSQLiteWasBusy(t *testing.T) {
+func TestADrainGoesOnAfterSQLiteWasBusy(t *testing.T) {
 	const messages = 3000
 	dsn := "file:" + filepath.Join(t.TempDir(), "busy.db") +
 		"?_pragma=busy_timeout(20)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_txlock=immediate"

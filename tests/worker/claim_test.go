@@ -18,7 +18,7 @@ import (
 
 // With these joins and sorts switched off, the planner runs the subquery of "id IN (SELECT … LIMIT
 // n)" once for each row of the table, and each run locks n more rows.
-func TestC07_OneClaimNeverTakesMoreThanItsLimit(t *testing.T) {
+func TestOneClaimNeverTakesMoreThanItsLimit(t *testing.T) {
 	t.Parallel()
 	off := []rig.Option{}
 	for _, way := range []string{"hashjoin", "mergejoin", "hashagg", "sort", "material", "bitmapscan"} {
@@ -57,7 +57,7 @@ func TestC07_OneClaimNeverTakesMoreThanItsLimit(t *testing.T) {
 	}
 }
 
-func TestC08_EachMessageIsDeliveredOnceByFourProcesses(t *testing.T) {
+func TestEachMessageIsDeliveredOnceByFourProcesses(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	receipts := r.Enqueue(1000, outbox.Message{})
@@ -115,7 +115,7 @@ func TestClaimsNeverOverlap(t *testing.T) {
 
 // The claim rule exists twice, in SQL and in policy.Decide. The clock of the database is fixed
 // here, and both must decide the same for each state of a record, including the exact bounds.
-func TestC10_TheClaimRuleInSQLIsPolicyDecide(t *testing.T) {
+func TestTheClaimRuleInSQLIsPolicyDecide(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	r := rig.New(t)

@@ -94,7 +94,7 @@ var cutCases = map[string]cutCase{
 
 // Every connection of the workers is cut several times while they drain a backlog. Each cut fails
 // some of the claims in flight and leaves others without an answer.
-func TestC119_ADrainGoesOnAfterConnectionsAreCut(t *testing.T) {
+func TestADrainGoesOnAfterConnectionsAreCut(t *testing.T) {
 	for name, tt := range cutCases {
 		for _, workers := range []int{1, 2} {
 			t.Run(fmt.Sprintf("%s, %d workers", name, workers), func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestC119_ADrainGoesOnAfterConnectionsAreCut(t *testing.T) {
 }
 
 // The waits of a worker grow while the database is away, and the outage has one line in the log.
-func TestC80_AnOutageIsLoggedOnce(t *testing.T) {
+func TestAnOutageIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	p, err := proxy.New(r.Addr())

@@ -116,7 +116,8 @@ func TestProcessAllWaitsAsLongAsTheProviderAsks(t *testing.T) {
 			s := r.Processor(r.DB, outbox.ProcessorConfig{
 				Concurrency: 1, BatchSize: 1,
 				Transports: rig.Only(func(context.Context, outbox.Delivery) (string, error) {
-					if calls.Add(1)%11 == 0 {
+					// Messages that were claimed ahead can start until the hold is written.
+					if n := calls.Add(1); n%11 == 0 || n > 11 && wait == time.Hour {
 						return "", policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: wait}
 					}
 					return "", nil

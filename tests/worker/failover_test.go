@@ -31,7 +31,8 @@ func makeSessionsReadOnly(t *testing.T, db *gorm.DB, sessions int) {
 	}
 }
 
-func TestC78_AWorkerLeavesConnectionsThatCannotWriteAnyMore(t *testing.T) {
+// After a failover, the pool would keep sessions whose statements fail with SQLSTATE 25006.
+func TestAWorkerLeavesConnectionsThatCannotWriteAnyMore(t *testing.T) {
 	t.Parallel()
 	const sessions = 8
 	r := rig.New(t)
@@ -62,7 +63,7 @@ func TestC78_AWorkerLeavesConnectionsThatCannotWriteAnyMore(t *testing.T) {
 }
 
 // An app that calls ProcessOnce loses a few rounds at most.
-func TestC78_OnARoundForAScheduler(t *testing.T) {
+func TestOnARoundForAScheduler(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	db := r.Open()

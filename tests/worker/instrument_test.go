@@ -76,9 +76,9 @@ func (h markedLines) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// TestC200_TheContextOfAnAttemptIsEverywhere: the transport, the hook and the log get the context
+// TestTheContextOfAnAttemptIsEverywhere: the transport, the hook and the log get the context
 // that the instrument made, and the instrument hears of every attempt once, however it ends.
-func TestC200_TheContextOfAnAttemptIsEverywhere(t *testing.T) {
+func TestTheContextOfAnAttemptIsEverywhere(t *testing.T) {
 	m := &marker{ended: map[string][]string{}}
 	db := sqlitetest.Open(t, outbox.Plugin{Instrument: m})
 	enqueueAll(t, db, ofTypes("sent", "refused", "panic", "goexit", "held")...)

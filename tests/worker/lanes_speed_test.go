@@ -12,7 +12,7 @@ import (
 
 // A thousand tenants are held, and their due messages come before all others. LANE_MESSAGES says how
 // many each has.
-func TestC154_HeldTenantsCostTheClaimsOfOthersNothing(t *testing.T) {
+func TestHeldTenantsCostTheClaimsOfOthersNothing(t *testing.T) {
 	rig.Long(t, "a large table")
 	t.Parallel()
 	const tenants = 1000

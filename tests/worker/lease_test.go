@@ -17,7 +17,7 @@ const shortLease = 5 * time.Second
 
 // A worker process is stopped for longer than its lease and then goes on. The test does not touch
 // the lease.
-func TestC09_AStalledProcessComesBackTooLate(t *testing.T) {
+func TestAStalledProcessComesBackTooLate(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	r.Enqueue(1, outbox.Message{})
@@ -43,7 +43,7 @@ func TestC09_AStalledProcessComesBackTooLate(t *testing.T) {
 	require.Equal(t, "accepted", *recorded.ExternalID)
 }
 
-func TestC10_AMessageOfAKilledProcessIsReclaimed(t *testing.T) {
+func TestAMessageOfAKilledProcessIsReclaimed(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	receipts := r.Enqueue(1, outbox.Message{})
@@ -64,7 +64,9 @@ func TestC10_AMessageOfAKilledProcessIsReclaimed(t *testing.T) {
 	require.False(t, r.Record().SentAt.Before(leasedUntil), "not before the lease ended")
 }
 
-func TestC10_AMessageThatKillsItsWorkersFails(t *testing.T) {
+// The claim counts the attempt, so a message that kills every worker fails without one attempt more
+// than it is allowed.
+func TestAMessageThatKillsItsWorkersFails(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	receipts := r.Enqueue(1, outbox.Message{MaxAttempts: 3})
@@ -97,7 +99,8 @@ func TestC10_AMessageThatKillsItsWorkersFails(t *testing.T) {
 	require.Equal(t, outbox.Summary{}, p.ProcessOnce(t.Context()), "it is never seen again")
 }
 
-func TestC11_NoMessageIsEverInsideTwoHandlers(t *testing.T) {
+// A message that has waited in the queue for most of its lease must be released, not started.
+func TestNoMessageIsEverInsideTwoHandlers(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	receipts := r.Enqueue(16, outbox.Message{})

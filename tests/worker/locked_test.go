@@ -48,10 +48,15 @@ func TestCancelLeavesAClaimItsRecords(t *testing.T) {
 	claim := r.DB.Begin() // stands for a claim that is under way
 	require.NoError(t, claim.Exec("UPDATE outbox SET status = 'processing' WHERE id = 1").Error)
 	business := r.Open().Begin()
+	committed := make(chan error, 1)
+	go func() {
+		rig.WaitsForLock(t, r.DB)
+		committed <- claim.Commit().Error
+	}()
 	withdrawn, err := outbox.Plugin{}.Cancel(business, outbox.Filter{Topic: rig.Orders})
-	require.NoError(t, err, "it does not wait for the claim")
+	require.NoError(t, err)
 	require.EqualValues(t, 1, withdrawn)
-	require.NoError(t, claim.Commit().Error)
+	require.NoError(t, rig.Wait(r, "the claim", committed))
 	r.Exec("SET lock_timeout = '2s'; UPDATE outbox SET status = 'sent', sent_at = now() WHERE id = 1")
 	require.NoError(t, business.Commit().Error)
 	require.Equal(t, 1, r.Count("status = 'cancelled' AND id = 2"))
@@ -59,7 +64,7 @@ func TestCancelLeavesAClaimItsRecords(t *testing.T) {
 
 // Revise leaves a record to the worker that is just claiming it, and a worker passes over a record
 // that is being revised: nobody delivers the old version once Revise has reported a change.
-func TestC123_ReviseAndAClaimKeepApart(t *testing.T) {
+func TestReviseAndAClaimKeepApart(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	r.Enqueue(2, outbox.Message{})

@@ -3,6 +3,7 @@ package worker
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"errors"
 	"log"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -51,6 +53,42 @@ func TestFailuresAreLoggedByDefault(t *testing.T) {
 	require.Empty(t, round(slog.New(slog.DiscardHandler), down))
 }
 
+func TestAWarningWithoutImmediateTransactions(t *testing.T) {
+	file := func() string { return filepath.Join(t.TempDir(), "app.db") + "?_pragma=journal_mode(WAL)" }
+	own, err := sql.Open("sqlite", file()+"&_txlock=immediate")
+	require.NoError(t, err)
+	for name, c := range map[string]struct {
+		dialector             gorm.Dialector
+		connections, warnings int
+	}{
+		"the default":    {sqlite.Open(file()), 0, 1},
+		"immediate":      {sqlite.Open(file() + "&_txlock=immediate"), 0, 0},
+		"one connection": {sqlite.Open(file()), 1, 0},
+		"in memory":      {sqlite.Open("file:/txlock?vfs=memdb"), 0, 0},
+		"an unknown DSN": {sqlite.Dialector{Conn: own}, 0, 0},
+	} {
+		db := rig.OpenGorm(t, c.dialector, gorm.Config{})
+		pool, err := db.DB()
+		require.NoError(t, err)
+		pool.SetMaxOpenConns(c.connections)
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		text := startupLog(t, db)
+		require.Equal(t, c.warnings, strings.Count(text, "add _txlock=immediate"), name+text)
+	}
+}
+
+// startupLog returns what NewProcessor logs.
+func startupLog(t *testing.T, db *gorm.DB) string {
+	return defaultLog(func() {
+		_, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+			Transports: map[string]outbox.Transport{
+				"orders": outbox.Handle(func(context.Context, any, outbox.Delivery) error { return nil }),
+			},
+		})
+		require.NoError(t, err)
+	})
+}
+
 func TestAWarningWithoutWAL(t *testing.T) {
 	file := "file:" + filepath.Join(t.TempDir(), "app.db")
 	for dsn, warnings := range map[string]int{
@@ -63,14 +101,7 @@ func TestAWarningWithoutWAL(t *testing.T) {
 		require.NoError(t, err)
 		pool.SetMaxOpenConns(1)
 		require.NoError(t, db.Use(outbox.Plugin{}))
-		text := defaultLog(func() {
-			_, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-				Transports: map[string]outbox.Transport{
-					"orders": outbox.Handle(func(context.Context, any, outbox.Delivery) error { return nil }),
-				},
-			})
-			require.NoError(t, err)
-		})
+		text := startupLog(t, db)
 		require.Equal(t, warnings, strings.Count(text, "run: PRAGMA journal_mode = WAL"), dsn+text)
 		require.NoError(t, pool.Close())
 	}

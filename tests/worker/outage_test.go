@@ -26,7 +26,7 @@ func terminate(r *rig.Rig, application string) (ended int) {
 	return ended
 }
 
-func TestC26_RunOutlivesItsConnections(t *testing.T) {
+func TestRunOutlivesItsConnections(t *testing.T) {
 	t.Parallel()
 	const application = "terminated"
 	r := rig.New(t)
@@ -55,7 +55,7 @@ func TestC26_RunOutlivesItsConnections(t *testing.T) {
 	require.Equal(t, len(receipts), r.Count("attempts = 1"), "no attempt is charged for an outage")
 }
 
-func TestC26_RunOutlivesItsServer(t *testing.T) {
+func TestRunOutlivesItsServer(t *testing.T) {
 	t.Parallel()
 	const poll = time.Second
 	own, err := pgtest.Start(pgtest.Options{})
@@ -243,7 +243,7 @@ func (o *outage) swallowReplyToOutcome() {
 
 // The leases end during the outage. No other worker has claimed the messages by the time that the
 // database is back, so their outcomes are recorded and nothing is sent again.
-func TestC141_AnOutageLongerThanTheLeaseCostsNothingByItself(t *testing.T) {
+func TestAnOutageLongerThanTheLeaseCostsNothingByItself(t *testing.T) {
 	t.Parallel()
 	o := newOutage(t, outbox.Plugin{}, rig.Accept, (*outage).down)
 	receipts := o.Enqueue(3, outbox.Message{})

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestC14_MessagesThatFailTogetherComeBackApart(t *testing.T) {
+func TestMessagesThatFailTogetherComeBackApart(t *testing.T) {
 	t.Parallel()
 	const n, delay = 1000, time.Minute
 	r := rig.New(t)
@@ -49,7 +49,7 @@ func TestC14_MessagesThatFailTogetherComeBackApart(t *testing.T) {
 	}
 }
 
-func TestC15_APermanentErrorIsNotRetried(t *testing.T) {
+func TestAPermanentErrorIsNotRetried(t *testing.T) {
 	t.Parallel()
 	refusal := policy.Failure{
 		Category: policy.CategoryTemplate, Code: "132001", Err: errors.New("for ana@example.test"),
@@ -98,7 +98,8 @@ type ring struct{}
 func (ring) Error() string { return "ring" }
 func (ring) Unwrap() error { return ring{} }
 
-func TestC16_AnErrorThatCannotBeStoredIsRecordedAllTheSame(t *testing.T) {
+// No column can hold some error codes, and the methods of an error may panic.
+func TestAnErrorThatCannotBeStoredIsRecordedAllTheSame(t *testing.T) {
 	t.Parallel()
 	huge := strings.Repeat("ñ", 5<<19)
 	var typedNil *policy.Failure
@@ -186,7 +187,7 @@ var panics = map[string]outbox.TransportFunc{
 	"Goexit":   func(context.Context, outbox.Delivery) (string, error) { runtime.Goexit(); return "", nil },
 }
 
-func TestC24_APanicIsAFailedAttemptOfItsMessageOnly(t *testing.T) { // not parallel: it counts goroutines
+func TestAPanicIsAFailedAttemptOfItsMessageOnly(t *testing.T) { // not parallel: it counts goroutines
 	r := rig.New(t)
 	transports := map[string]outbox.Transport{rig.Orders: outbox.TransportFunc(rig.Accept)}
 	for name, f := range panics {

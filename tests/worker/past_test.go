@@ -31,10 +31,17 @@ func TestAClaimOfThePastEndsBeforeAGivenTime(t *testing.T) {
 			if atMostOnce {
 				r.From, r.Until = time.Time{}, noon.Add(time.Hour)
 			}
+			anyDue := func() bool {
+				due, err := q.AnyDue(t.Context(), r.Topic, r.From, r.Until)
+				require.NoError(t, err)
+				return due
+			}
+			require.True(t, anyDue())
 			found, err := q.Claim(t.Context(), r)
 			require.NoError(t, err)
 			require.Len(t, found, 1)
 			require.Equal(t, map[bool]int64{false: 2, true: 1}[atMostOnce], found[0].ID)
+			require.False(t, anyDue(), "the record is leased, and the others are due at other times")
 		}
 		now, err := q.Now(t.Context())
 		require.NoError(t, err)

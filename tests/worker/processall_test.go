@@ -33,13 +33,13 @@ func processAll(
 	return s
 }
 
-func TestC143_ProcessAllDeliversAllThatIsDue(t *testing.T) {
+func TestProcessAllDeliversAllThatIsDue(t *testing.T) {
 	rec := outboxtest.NewRecorder()
 	s := processAll(t, sqlitetest.Open(t), context.Background(), 300, rec, policy.Backoff{})
 	require.Equal(t, outbox.Summary{Claimed: 300, Sent: 300}, s)
 }
 
-func TestC143_ProcessAllPassesMessagesThatFail(t *testing.T) {
+func TestProcessAllPassesMessagesThatFail(t *testing.T) {
 	transport := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
 		if d.ID <= 20 {
 			return "", errors.New("down")
@@ -69,7 +69,7 @@ func TestProcessAllPassesDeferredMessages(t *testing.T) {
 	require.Equal(t, outbox.Summary{Claimed: 30, Sent: 10, Held: 20}, p.ProcessAll(context.Background()))
 }
 
-func TestC143_ProcessAllUsesARateUp(t *testing.T) {
+func TestProcessAllUsesARateUp(t *testing.T) {
 	for name, rate := range map[string]policy.Rate{
 		"of the topic":   {PerSecond: 50, Burst: 2},
 		"of each tenant": {PerSecond: 10, Burst: 1, PerTenant: true},
@@ -91,29 +91,26 @@ func TestC143_ProcessAllUsesARateUp(t *testing.T) {
 	}
 }
 
-func TestC143_ProcessAllDoesNotSpin(t *testing.T) {
-	for name, tt := range map[string]struct {
-		err  error
-		want outbox.Summary
-	}{
-		"on retries that are due at once": {
-			errors.New("down"), outbox.Summary{Claimed: 5, Retried: 5, Stopped: outbox.StoppedWithoutProgress},
-		},
-		"on messages that are held back": {
-			policy.Failure{Unattempted: true}, outbox.Summary{Claimed: 5, Released: 5, Stopped: outbox.StoppedWithoutProgress},
-		},
+// A loop that ends only when it claims nothing would never end here.
+func TestProcessAllDoesNotSpin(t *testing.T) {
+	for name, err := range map[string]error{
+		"on retries that are due at once": errors.New("down"),
+		"on messages that are held back":  policy.Failure{Unattempted: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			transport := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
-				return "", tt.err
+				return "", err
 			})
 			quick := policy.Backoff{Base: 1, Max: 1}
-			require.Equal(t, tt.want, processAll(t, sqlitetest.Open(t), context.Background(), 5, transport, quick))
+			s := processAll(t, sqlitetest.Open(t), context.Background(), 5, transport, quick)
+			require.Equal(t, outbox.StoppedWithoutProgress, s.Stopped)
+			require.Equal(t, s.Claimed, s.Retried+s.Released)
+			require.LessOrEqual(t, s.Claimed, 10, "a claim that has begun can still take the retries")
 		})
 	}
 }
 
-func TestC143_ProcessAllEndsWithItsContext(t *testing.T) {
+func TestProcessAllEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	transport := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
 		if d.ID == 10 {
@@ -121,27 +118,26 @@ func TestC143_ProcessAllEndsWithItsContext(t *testing.T) {
 		}
 		return "", nil
 	})
-	s := processAll(t, sqlitetest.Open(t), ctx, 30, transport, policy.Backoff{})
-	require.Equal(t, 14, s.Claimed, "two batches")
-	require.Equal(t, 14, s.Sent+s.Released)
+	s := processAll(t, sqlitetest.Open(t), ctx, 1000, transport, policy.Backoff{})
+	require.Less(t, s.Claimed, 1000)
+	require.Equal(t, s.Claimed, s.Sent+s.Released)
 	require.Equal(t, outbox.StoppedByContext, s.Stopped)
 }
 
-func TestC143_ProcessAllEndsWhenTheDatabaseFails(t *testing.T) {
+func TestProcessAllEndsWhenTheDatabaseFails(t *testing.T) {
 	db := sqlitetest.Open(t)
 	transport := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
 		if d.ID == 10 {
-			// The first claim after this batch fails.
+			// The next claim fails.
 			return "", db.Exec("CREATE TRIGGER refuse BEFORE UPDATE ON outbox WHEN NEW.status = 'processing' " +
 				"BEGIN SELECT RAISE(ABORT, 'full'); END").Error
 		}
 		return "", nil
 	})
-	began := time.Now()
-	s := processAll(t, db, context.Background(), 30, transport, policy.Backoff{})
-	require.Equal(t, 14, s.Sent)
-	require.Equal(t, 1, s.Errors)
+	s := processAll(t, db, context.Background(), 1000, transport, policy.Backoff{})
+	require.Less(t, s.Claimed, 1000)
+	require.Equal(t, s.Claimed, s.Sent)
+	require.Positive(t, s.Errors)
 	require.Equal(t, outbox.StoppedByDatabase, s.Stopped)
 	require.NotEmpty(t, s.LastError)
-	require.Less(t, time.Since(began), time.Minute)
 }

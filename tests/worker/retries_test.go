@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestC140_TheDefaultsOutliveAnOutageOfADay(t *testing.T) {
+func TestTheDefaultsOutliveAnOutageOfADay(t *testing.T) {
 	var shortest time.Duration
 	for attempt := range outbox.DefaultMaxAttempts - 1 {
 		shortest += policy.Backoff{}.Delay(attempt, 0)
@@ -23,7 +23,7 @@ func TestC140_TheDefaultsOutliveAnOutageOfADay(t *testing.T) {
 	require.GreaterOrEqual(t, shortest, 30*time.Hour, "with the worst luck in the jitter")
 }
 
-func TestC140_RetriesThatEndSoonAreAWarning(t *testing.T) {
+func TestRetriesThatEndSoonAreAWarning(t *testing.T) {
 	transport := outboxtest.NewRecorder()
 	brief := policy.Backoff{Base: time.Second, Max: time.Minute}
 	tests := []struct {

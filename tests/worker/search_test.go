@@ -2,16 +2,49 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
 )
+
+// A search of the records that ended unsent continues where its time ran out. Many of them have
+// ended at the same time, so that parts end among those.
+func TestASearchOfUnsentRecordsContinues(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		var want, got []int64
+		messages := slices.Repeat([]outbox.Message{rig.Mail("common"), rig.Mail("rare")}, 175)
+		for i, receipt := range rig.Enqueue(t, db, messages...) {
+			if i%2 == 1 {
+				want = append(want, receipt.ID)
+			}
+		}
+		_, err := outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{All: true}})
+		require.NoError(t, err)
+		s := queueOf(t, db, false).Store
+		f := store.Filter{AnyTenant: true, Type: "rare", Statuses: []outbox.Status{outbox.StatusCancelled}}
+		calls := 0
+		for after := (store.Position{}); calls == 0 || after.ID != 0; calls++ {
+			var page []outbox.Record
+			page, after, err = store.List[outbox.Record](s, db, f, after, 1000, false, time.Nanosecond)
+			require.NoError(t, err)
+			for _, r := range page {
+				got = append(got, r.ID)
+			}
+		}
+		slices.Reverse(got)
+		require.Equal(t, want, got)
+		require.Equal(t, 4, calls)
+	})
+}
 
 // A search that has what it looks for says nothing of the records that it has not read.
 func TestASearchEndsWithItsMessage(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"gorm.io/gorm"
 )
 
-func TestC27_NoTransactionIsOpenDuringADelivery(t *testing.T) {
+func TestNoTransactionIsOpenDuringADelivery(t *testing.T) {
 	t.Parallel()
 	const application = "worker under watch"
 	r := rig.New(t)
@@ -67,7 +67,7 @@ func backends(r *rig.Rig, application, where string) []int {
 
 // A pooler gives every transaction another backend. The worker must leave nothing behind in a
 // session and expect nothing there.
-func TestC28_NothingIsKeptInASession(t *testing.T) {
+func TestNothingIsKeptInASession(t *testing.T) {
 	t.Parallel()
 	own, err := pgtest.Start(pgtest.Options{Settings: map[string]string{
 		"logging_collector": "on", "log_min_duration_statement": "0", "log_statement": "all",

@@ -166,7 +166,7 @@ func announcements(t *testing.T, dsn string) <-chan struct{} {
 
 // By the end of a long transaction, the workers that were woken when it enqueued are back to
 // polling.
-func TestC120_ALongTransactionIsAnnouncedWhenItEnds(t *testing.T) {
+func TestALongTransactionIsAnnouncedWhenItEnds(t *testing.T) {
 	for name, config := range map[string]*gorm.Config{"plain": {}, "prepared": {PrepareStmt: true}} {
 		t.Run(name, func(t *testing.T) {
 			dsn := rig.CreateDatabase(t)

@@ -15,7 +15,7 @@ import (
 )
 
 // Immutable lists the functions that a write may call anywhere. A test compares it with pg_proc.
-var Immutable = []string{"jsonb_path_query_array", "jsonb_typeof", "width_bucket"}
+var Immutable = []string{"char_length", "jsonb_path_query_array", "jsonb_typeof", "rtrim", "width_bucket"}
 
 // UpsertChecks lists the checks of the contract that upsert models that declare messages, which
 // Citus refuses. make test-citus skips them.

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// These are shortened from statements of commit 4f0f208 that had to change to run on Citus 14.0.1.
+// These are shortened from statements of release 0.2 that had to change to run on Citus 14.0.1.
 var refusedByCitus = map[string]string{
 	`UPDATE "outbox" SET status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL
 		OR expires_at > statement_timestamp())) THEN 'processing' ELSE 'failed' END`: "the clock in CASE",

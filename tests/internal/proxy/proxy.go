@@ -39,6 +39,7 @@ type Proxy struct {
 	delay    atomic.Int64 // a time.Duration
 	replies  limit
 	onClient atomic.Pointer[func(chunk []byte)]
+	onReply  atomic.Pointer[func()]
 
 	mu     sync.Mutex
 	refuse bool
@@ -112,6 +113,10 @@ func (p *Proxy) OnClient(f func(chunk []byte)) {
 	}
 	p.onClient.Store(&f)
 }
+
+// BeforeNextReply calls f once, when the server next sends something and before that is forwarded. If f calls Cut, the
+// server has done its work and the client never learns the result.
+func (p *Proxy) BeforeNextReply(f func()) { p.onReply.Store(&f) }
 
 // Close cuts every connection, frees the port and returns when all goroutines of the proxy have ended.
 func (p *Proxy) Close() {
@@ -191,6 +196,9 @@ func (p *Proxy) toServer(ctx context.Context, chunk []byte) bool {
 
 // toClient says whether to forward a reply; it asks after the delay, so that a reply on its way can still be swallowed.
 func (p *Proxy) toClient(ctx context.Context, chunk []byte) bool {
+	if f := p.onReply.Swap(nil); f != nil {
+		(*f)()
+	}
 	return hold(ctx, time.Duration(p.delay.Load())+p.replies.wait(len(chunk))) && !p.swallow.Load()
 }
 

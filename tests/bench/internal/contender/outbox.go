@@ -17,8 +17,12 @@ var outboxes = []Definition{
 	{
 		Name:  "outbox",
 		About: "this library with its defaults: Concurrency 20, PollInterval 1 s",
-		Cases: []string{"A", "B", "C1", "E", "G", "L", "net-", "mysql-", "mariadb-"},
+		Cases: []string{"A", "B", "C1", "E", "G", "L", "P", "net-", "mysql-", "mariadb-"},
 		Open:  outboxConfig{}.open,
+	},
+	{
+		Name: "outbox-all", About: "the defaults, with one call of ProcessAll instead of Run",
+		Cases: []string{"C1", "P", "mysql-C1"}, Open: outboxConfig{all: true}.open,
 	},
 	{
 		Name: "outbox-1000", About: "BatchSize 1000",
@@ -74,9 +78,10 @@ type outboxConfig struct {
 	plugin    outbox.Plugin
 	batchSize int
 	keys      bool
-	perCall   int // messages in one call of the transport; zero: 1
-	ordered   int // number of ordering keys; zero: none
-	tenants   int // number of tenants, with fair claims; zero: a plain outbox
+	all       bool // ProcessAll instead of Run
+	perCall   int  // messages in one call of the transport; zero: 1
+	ordered   int  // number of ordering keys; zero: none
+	tenants   int  // number of tenants, with fair claims; zero: a plain outbox
 }
 
 const (
@@ -145,7 +150,7 @@ func (c *outboxed) Bulk(ctx context.Context, from, to int) error {
 	})
 }
 
-// Drain calls Run of a processor.
+// Drain calls Run or ProcessAll of a processor.
 func (c *outboxed) Drain(ctx context.Context, w Work) error {
 	handler := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
 		w.Handle(ctx, d.Payload)
@@ -176,7 +181,13 @@ func (c *outboxed) Drain(ctx context.Context, w Work) error {
 	if err != nil {
 		return err
 	}
-	return processor.Run(ctx)
+	if !c.cfg.all {
+		return processor.Run(ctx)
+	}
+	if s := processor.ProcessAll(ctx); s.Stopped != "" && s.Stopped != outbox.StoppedByContext {
+		return fmt.Errorf("ProcessAll has stopped early: %v", s)
+	}
+	return nil
 }
 
 // Background enqueues one message of the given kind and copies its row.

@@ -25,7 +25,7 @@ var rivers = []Definition{
 	},
 	{
 		Name: "river-lowlat", About: "MaxWorkers 1000, FetchCooldown 1 ms",
-		Cases: []string{"D", "E", "G", "L"},
+		Cases: []string{"D", "E", "G", "L", "P"},
 		Open:  riverConfig{workers: 1000, cooldown: time.Millisecond}.open,
 	},
 }

@@ -21,7 +21,7 @@ var watermills = []Definition{
 	},
 	{
 		Name: "watermill-tuned", About: "batch 1000, DeleteOnAck, poll 10 ms",
-		Cases: []string{"A8", "B", "C", "D", "E", "X", "G", "L", "net-"},
+		Cases: []string{"A8", "B", "C", "D", "E", "X", "G", "L", "P", "net-"},
 		Open: watermillConfig{
 			schema:  sql.PostgreSQLQueueSchema{SubscribeBatchSize: 1000},
 			offsets: sql.PostgreSQLQueueOffsetsAdapter{DeleteOnAck: true},

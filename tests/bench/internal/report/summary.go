@@ -5,13 +5,17 @@ import (
 	"strings"
 )
 
-// Overview is one table with the main results of several cases.
-type Overview struct {
-	Head []string // titles of the columns, the first of which has those of the rows
-	Rows []Row
+// Overview has the main results of several cases, in one table for each question.
+type Overview []Section
+
+// Section is a table of an [Overview]. All its ratios have the same kind of baseline.
+type Section struct {
+	Title string
+	Head  []string // titles of the columns, the first of which has those of the rows
+	Rows  []Row
 }
 
-// Row is a row of an [Overview]. Without cells, it is a heading.
+// Row is a row of a [Section].
 type Row struct {
 	Title string
 	Cells []Cell // those that are zero or missing are shown as a dash
@@ -25,39 +29,41 @@ type Cell struct {
 	Base   Ref // Value divided by it is shown in brackets; zero: none
 }
 
-// Refs returns all numbers that the table shows or is computed from.
+// Refs returns all numbers that the overview shows or is computed from.
 func (o Overview) Refs() (refs []Ref) {
-	for _, row := range o.Rows {
-		for _, c := range row.Cells {
-			refs = append(refs, c.Value, c.Minus, c.Second, c.Base)
+	for _, section := range o {
+		for _, row := range section.Rows {
+			for _, c := range row.Cells {
+				refs = append(refs, c.Value, c.Minus, c.Second, c.Base)
+			}
 		}
 	}
 	return slices.DeleteFunc(refs, func(r Ref) bool { return r == Ref{} })
 }
 
-// Needs reports whether the table needs measurements of a contender in a case.
+// Needs reports whether the overview needs measurements of a contender in a case.
 func (o Overview) Needs(name, contender string) bool {
 	return slices.ContainsFunc(o.Refs(), func(r Ref) bool {
 		return r.Case == name && r.Contender == contender
 	})
 }
 
-// Render returns the table in Markdown.
+// Render returns the tables in Markdown.
 func (o Overview) Render(s Samples) string {
-	rows := [][]string{o.Head}
-	for _, row := range o.Rows {
-		texts := make([]string, len(o.Head))
-		texts[0] = "**" + row.Title + "**"
-		if len(row.Cells) > 0 {
-			texts = slices.Repeat([]string{"–"}, len(o.Head))
+	var tables []string
+	for _, section := range o {
+		rows := [][]string{section.Head}
+		for _, row := range section.Rows {
+			texts := slices.Repeat([]string{"–"}, len(section.Head))
 			texts[0] = row.Title
+			for i, c := range row.Cells {
+				texts[1+i] = c.render(s)
+			}
+			rows = append(rows, texts)
 		}
-		for i, c := range row.Cells {
-			texts[1+i] = c.render(s)
-		}
-		rows = append(rows, texts)
+		tables = append(tables, "### "+section.Title+"\n\n"+markdown(rows))
 	}
-	return "### Summary\n\n" + markdown(rows)
+	return strings.Join(tables, "\n")
 }
 
 func (c Cell) render(s Samples) string {

@@ -16,13 +16,13 @@ func TestOverview(t *testing.T) {
 		)
 	}
 	a, b := Ref{"L", "a", "rate"}, Ref{"L", "b", "rate"}
-	o := Overview{Head: []string{"what", "one", "two"}, Rows: []Row{
-		{Title: "heading"},
+	o := Overview{{Title: "heading", Head: []string{"what", "one", "two"}, Rows: []Row{
 		{"ratio", []Cell{{Value: a, Base: b}}},
 		{"others", []Cell{{Value: b, Minus: a}, {Value: a, Second: Ref{"L", "a", "p99"}}}},
-	}}
+	}}}
+	require.Contains(t, o.Render(samples), "### heading")
 	require.Contains(t, strings.Join(strings.Fields(o.Render(samples)), " "),
-		"| **heading** | | | | ratio | 150 (0.50) | – | | others | 100 | 150 / 7.00 |")
+		"| ratio | 150 (0.50) | – | | others | 100 | 150 / 7.00 |")
 	require.True(t, o.Needs("L", "b"))
 	require.False(t, o.Needs("C", "b"))
 }

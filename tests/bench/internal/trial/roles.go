@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -161,11 +162,24 @@ func (t Task) handler(l *ledger.Ledger) func(context.Context, []byte) {
 		if t.Timed {
 			l.Start(n)
 		}
-		if t.Handler > 0 {
+		if t.Provider {
+			pause(ctx, SendTime(n))
+		} else if t.Handler > 0 {
 			pause(ctx, t.Handler)
 		}
 		l.Handle(n)
 	}
+}
+
+// SendTime returns how long a provider takes for message n. The times are log-normal, with a median
+// of 100 ms and a 99th percentile of 2 s, and end at 10 s. Multiples of the golden ratio spread
+// them evenly, and give every contender the same ones.
+func SendTime(n int) time.Duration {
+	const median, p99, longest = 100 * time.Millisecond, 2 * time.Second, 10 * time.Second
+	normal := func(quantile float64) float64 { return math.Sqrt2 * math.Erfinv(2*quantile-1) }
+	_, quantile := math.Modf(float64(n+1) * math.Phi)
+	took := float64(median) * math.Pow(float64(p99/median), normal(quantile)/normal(0.99))
+	return min(time.Duration(took), longest)
 }
 
 // idle runs a worker without messages. The startup of the worker does not count.

@@ -43,6 +43,7 @@ type Task struct {
 	Limit       time.Duration // Drain: stop after this time; Live: the same for what is left
 	Concurrency int           // Drain: simultaneous handlers; zero: the contender's default
 	Handler     time.Duration // Drain: duration of each handler call
+	Provider    bool          // Drain: handler calls take their SendTime instead
 	Topics      int           // Drain, Idle
 	Timed       bool          // Drain: record when each message reaches its handler
 }

@@ -15,57 +15,26 @@ var (
 	onMySQL    = []column{{defaults, plainGORM}, {rawMySQL, plainGORM}}
 )
 
-// Summary returns the table of docs/performance.md.
-func Summary() report.Overview {
-	return report.Overview{
-		Head: []string{"Case", "This library", "Hand-written", "River", "Watermill"},
-		Rows: slices.Concat(
-			everywhere("PostgreSQL", "", onPostgres),
-			[]report.Row{
-				variant("Backlog with `DeleteSent`", "C1", "outbox-delete"),
-				variant("Backlog with idempotency keys", "C1", "outbox-keys"),
-				variant("Backlog with 10,000 ordering keys", "C1", "outbox-order-10000"),
-				variant("Backlog with `Fair` and 10,000 tenants", "C1", "outbox-fair-10000"),
-				{Title: "Backlog in a table full of sent rows", Cells: []report.Cell{
-					{Value: rate("F-sent", ours), Base: rate("F-plain", ours)},
-				}},
-				row("Enqueue only, transactions/s", onPostgres, func(c column) report.Cell {
-					return report.Cell{Value: rate("A8", c.name), Base: rate("A8", c.plain)}
-				}),
-				row("Enqueue only, client CPU added, µs", onPostgres, func(c column) report.Cell {
-					return report.Cell{Value: ref("A8", c.name, ClientCPU), Minus: ref("A8", c.plain, ClientCPU)}
-				}),
-				row("Enqueue 1,000 at a time, messages/s", onPostgres, func(c column) report.Cell {
-					return report.Cell{Value: rate("B", c.name)}
-				}),
-				delays("Another process with `WakeUp`, delay in ms", "E", []column{{name: "outbox-wake"}}),
-			},
-			everywhere("PostgreSQL, 1 ms away", "net-", onPostgres),
-			everywhere("MySQL", "mysql-", onMySQL),
-			[]report.Row{
-				{Title: "Backlog, if the hand-written queue stores ids too", Cells: []report.Cell{
-					{Value: rate("mysql-C1", defaults), Base: rate("mysql-C1", "raw-mysql-ids")},
-					{Value: rate("mysql-C1", "raw-mysql-ids")},
-				}},
-				variant("Backlog with 10,000 ordering keys", "mysql-C1", "outbox-order-10000"),
-				variant("Backlog with `Fair` and 10,000 tenants", "mysql-C1", "outbox-fair-10000"),
-			},
-			everywhere("MySQL, 1 ms away", "mysql-net-", onMySQL),
-			[]report.Row{{Title: "MariaDB"}, backlogRow("mariadb-C1", onMySQL)},
-		),
-	}
+// place is a database of the summary.
+type place struct {
+	title, prefix string
+	columns       []column
 }
 
-// everywhere returns a heading and the rows of the cases with a prefix.
-func everywhere(heading, prefix string, columns []column) []report.Row {
-	return []report.Row{
-		{Title: heading},
-		row("Whole life at full speed, transactions/s", columns, func(c column) report.Cell {
-			return report.Cell{Value: rate(prefix+"L8", c.name), Base: rate(prefix+"L8", c.plain)}
-		}),
-		delays("Whole life at full speed, delay in ms", prefix+"L8", columns),
-		delays("Whole life at 200/s, delay in ms", prefix+"L200", columns),
-		backlogRow(prefix+"C1", columns),
+var places = []place{
+	{"PostgreSQL", "", onPostgres}, {"PostgreSQL, 1 ms away", "net-", onPostgres},
+	{"MySQL", "mysql-", onMySQL}, {"MySQL, 1 ms away", "mysql-net-", onMySQL},
+}
+
+// Summary returns the tables of docs/performance.md.
+func Summary() report.Overview {
+	return report.Overview{provider(), enqueueing(), endToEnd(), delays(), drainRates(), options()}
+}
+
+// compared returns a section with a column for each contender.
+func compared(title, first string, rows ...report.Row) report.Section {
+	return report.Section{
+		Title: title, Head: []string{first, "This library", "Hand-written", "River", "Watermill"}, Rows: rows,
 	}
 }
 
@@ -77,22 +46,92 @@ func row(title string, columns []column, cell func(column) report.Cell) report.R
 	return r
 }
 
-func delays(title, name string, columns []column) report.Row {
-	return row(title, columns, func(c column) report.Cell {
-		return report.Cell{Value: ref(name, c.name, P50), Second: ref(name, c.name, P99)}
-	})
+func provider() report.Section {
+	s := report.Section{Title: "With a provider", Head: []string{"Processor", "Messages/s", "Of the ideal"}}
+	for _, c := range [][2]string{
+		{"`Run`", defaults}, {"`ProcessAll`", scheduled}, {"River", "river-lowlat"}, {"Watermill", watermill},
+	} {
+		cells := []report.Cell{{Value: rate("P", c[1])}, {Value: ref("P", c[1], OfIdeal)}}
+		s.Rows = append(s.Rows, report.Row{Title: c[0], Cells: cells})
+	}
+	return s
 }
 
-// backlogRow compares drains with that of the hand-written queue, which is the second column.
-func backlogRow(name string, columns []column) report.Row {
-	r := row("Backlog, messages/s", columns, func(c column) report.Cell {
-		return report.Cell{Value: rate(name, c.name), Base: rate(name, columns[1].name)}
-	})
-	r.Cells[1].Base = report.Ref{}
-	return r
+func enqueueing() report.Section {
+	return compared("Enqueueing", "PostgreSQL",
+		row("Transactions/s", onPostgres, func(c column) report.Cell {
+			return report.Cell{Value: rate("A8", c.name), Base: rate("A8", c.plain)}
+		}),
+		row("CPU time added to each, µs", onPostgres, func(c column) report.Cell {
+			return report.Cell{Value: ref("A8", c.name, ClientCPU), Minus: ref("A8", c.plain, ClientCPU)}
+		}),
+		row("Messages/s, 1,000 in each transaction", onPostgres, func(c column) report.Cell {
+			return report.Cell{Value: rate("B", c.name)}
+		}),
+	)
 }
 
-// variant compares the drain of this library with an option to that with the defaults.
-func variant(title, name, contender string) report.Row {
-	return report.Row{Title: title, Cells: []report.Cell{{Value: rate(name, contender), Base: rate(name, defaults)}}}
+func endToEnd() report.Section {
+	s := compared("End to end", "Transactions/s")
+	for _, p := range places {
+		s.Rows = append(s.Rows, row(p.title, p.columns, func(c column) report.Cell {
+			return report.Cell{Value: rate(p.prefix+"L8", c.name), Base: rate(p.prefix+"L8", c.plain)}
+		}))
+	}
+	return s
+}
+
+func delays() report.Section {
+	s := compared("Delay", "Milliseconds")
+	add := func(title, name string, columns []column) {
+		s.Rows = append(s.Rows, row(title, columns, func(c column) report.Cell {
+			return report.Cell{Value: ref(name, c.name, P50), Second: ref(name, c.name, P99)}
+		}))
+	}
+	for _, p := range places {
+		add(p.title+", 200/s", p.prefix+"L200", p.columns)
+		add(p.title+", full speed", p.prefix+"L8", p.columns)
+	}
+	add("PostgreSQL, 200/s, to another process", "E", []column{{name: "outbox-wake"}})
+	return s
+}
+
+// drainRates compares drains with that of the hand-written queue, which is the second column.
+func drainRates() report.Section {
+	s := compared("A backlog", "Messages/s")
+	for _, p := range slices.Concat(places, []place{
+		{"MySQL, if both store provider IDs", "mysql-", []column{{name: defaults}, {name: "raw-mysql-ids"}}},
+		{"MariaDB", "mariadb-", onMySQL},
+	}) {
+		r := row(p.title, p.columns, func(c column) report.Cell {
+			return report.Cell{Value: rate(p.prefix+"C1", c.name), Base: rate(p.prefix+"C1", p.columns[1].name)}
+		})
+		r.Cells[1].Base = report.Ref{}
+		s.Rows = append(s.Rows, r)
+	}
+	return s
+}
+
+// options compares the drain of this library with an option to that with the defaults.
+func options() report.Section {
+	option := func(title, contender string, cases ...string) report.Row {
+		r := report.Row{Title: title}
+		for _, name := range cases {
+			r.Cells = append(r.Cells, report.Cell{Value: rate(name, contender), Base: rate(name, defaults)})
+		}
+		return r
+	}
+	return report.Section{
+		Title: "Options", Head: []string{"Messages/s", "PostgreSQL", "MySQL"},
+		Rows: []report.Row{
+			option("`ProcessAll`", scheduled, "C1", "mysql-C1"),
+			option("`DeleteSent`", "outbox-delete", "C1"),
+			option("Idempotency keys", "outbox-keys", "C1"),
+			option("10,000 ordering keys", "outbox-order-10000", "C1", "mysql-C1"),
+			option("`Fair` with 10,000 tenants", "outbox-fair-10000", "C1", "mysql-C1"),
+			{Title: "300,000 sent records in the table", Cells: []report.Cell{
+				{Value: rate("F-sent", ours), Base: rate("F-plain", ours)},
+			}},
+		},
+	}
 }

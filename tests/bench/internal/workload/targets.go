@@ -9,6 +9,7 @@ import (
 // Contenders that many targets and rows of the summary name.
 const (
 	defaults, ours      = "outbox", "outbox-1000"
+	scheduled           = "outbox-all"
 	raw, rawMySQL       = "raw-lease", "raw-mysql"
 	river, watermill    = "river-tuned", "watermill-tuned"
 	plainGORM, plainPgx = "no-outbox-gorm", "no-outbox-pgx"
@@ -79,6 +80,9 @@ func Targets() []report.Target {
 
 // appTargets are those of an application that enqueues and delivers with the defaults.
 var appTargets = []report.Target{
+	{Name: "P: Run ÷ the ideal", Top: ref("P", defaults, OfIdeal), Floor: 0.95},
+	{Name: "P: ProcessAll ÷ the ideal", Top: ref("P", scheduled, OfIdeal), Floor: 0.95},
+	{Name: "C1: ProcessAll ÷ Run", Top: rate("C1", scheduled), Bottom: rate("C1", defaults), Floor: 0.9},
 	{Name: "L200: p50 in ms", Top: ref("L200", defaults, P50), AtMost: true, Floor: 5},
 	{Name: "L200: p99 in ms", Top: ref("L200", defaults, P99), AtMost: true, Floor: 20},
 	{

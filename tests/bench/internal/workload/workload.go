@@ -21,6 +21,7 @@ type Sizes struct {
 	Background int           // other rows in the table in F
 	Period     time.Duration // duration of A and L8; L200, E and G take twice as long
 	Settle     time.Duration // time for workers to start before L, E and G are measured
+	Backlog    time.Duration // that the backlog of P takes at best
 	Limit      time.Duration // time after which a drain is stopped
 }
 
@@ -28,6 +29,7 @@ type Sizes struct {
 type Case struct {
 	report.Table
 	Engine  server.Engine
+	Once    bool          // it is not repeated
 	delay   time.Duration // added to each round trip
 	measure func(ctx context.Context, s *trial.Session, z Sizes) (values, error)
 }
@@ -38,6 +40,7 @@ type values = map[string]float64
 // Keys of values.
 const (
 	Rate        = "rate"             // messages or transactions per second
+	OfIdeal     = "of_ideal"         // the rate divided by senders ÷ mean send time
 	ServerCPU   = "server_us"        // CPU of the whole server per message, in microseconds
 	ClientCPU   = "client_us"        // CPU of the measuring processes per message, in microseconds
 	Allocs      = "allocs"           // allocations of the measuring processes per message
@@ -70,7 +73,7 @@ var costColumns = []report.Column{
 // All returns the cases in the order in which they are measured.
 func All() []Case {
 	local := slices.Concat(
-		enqueues, bulks, drains, handlers, latencies, backlogs, snapshots, idles, lives,
+		enqueues, bulks, drains, handlers, providers, latencies, backlogs, snapshots, idles, lives,
 	)
 	moved := append([]Case{drains[0]}, lives...)
 	return slices.Concat(

@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -102,12 +103,28 @@ func failAll(ctx context.Context, db *gorm.DB, topics []string) error {
 
 // enqueue keeps the table busy until ctx ends.
 func enqueue(ctx context.Context, db *gorm.DB) (err error) {
+	business := enqueueOwn
+	if db.Name() == "postgres" { // only there a migration must fail no transaction at all
+		business = consumeAndEnqueue
+	}
 	for err == nil && ctx.Err() == nil {
-		err = db.Transaction(func(tx *gorm.DB) error {
-			_, err := outbox.Enqueue(tx, outbox.Message{Topic: "own"})
-			return err
-		})
+		err = db.Transaction(business)
 		<-time.After(10 * time.Millisecond)
 	}
+	return err
+}
+
+func enqueueOwn(tx *gorm.DB) error {
+	_, err := outbox.Enqueue(tx, outbox.Message{Topic: "own"})
+	return err
+}
+
+// consumeAndEnqueue locks the inbox before the outbox, and so deadlocks with a migration that locks
+// both.
+func consumeAndEnqueue(tx *gorm.DB) error {
+	_, err := outbox.ConsumeOnce(tx, "shop", rand.Text(), func(tx *gorm.DB) error {
+		<-time.After(10 * time.Millisecond)
+		return enqueueOwn(tx)
+	})
 	return err
 }

@@ -1,0 +1,47 @@
+package alerts
+
+import (
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+func loginCode(valid time.Duration) func() outbox.Message {
+	return func() outbox.Message { return outbox.Message{ExpiresAt: time.Now().Add(valid)} }
+}
+
+// outageOf returns a cause: the provider fails, and the shop enqueues one such message a minute.
+func outageOf(usual func() outbox.Message) func(*shop) {
+	return func(s *shop) {
+		s.perMinute, s.usual = 1, usual
+		s.pass(1)
+		s.respond(failsWith(policy.CategoryNetwork))
+	}
+}
+
+// losses are the ways in which a topic can deliver nothing although no message gets old.
+var losses = []situation{
+	{
+		name: "an outage of messages that expire", cause: outageOf(loginCode(10 * time.Minute)), lasts: 17,
+		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive + " --waiting"),
+	},
+	{
+		name: "an outage of messages that are replaced", lasts: 18,
+		cause:  outageOf(func() outbox.Message { return outbox.Message{OrderingKey: "price", Replace: true} }),
+		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive + " --waiting"),
+	},
+	{
+		name: "an outage of messages with one attempt", lasts: 19,
+		cause:  outageOf(func() outbox.Message { return outbox.Message{MaxAttempts: 1} }),
+		alerts: []string{"OutboxFailing", "OutboxDead"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive),
+	},
+	{
+		name: "messages that expire in a backlog", lasts: 6, config: outbox.TopicConfig{Rate: policy.Rate{PerSecond: 0.1}},
+		cause:  func(s *shop) { s.enqueue(30, loginCode(2*time.Minute)()) },
+		alerts: []string{"OutboxRejecting"}, check: "expired", badge: "Rejected or expired", remedy: redeploy, clears: 58,
+	},
+	{name: "a few messages that expire", lasts: 5, cause: func(s *shop) {
+		fail(9, loginCode(2*time.Minute)(), policy.CategoryNetwork)(s)
+	}},
+}

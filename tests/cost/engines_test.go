@@ -1,0 +1,95 @@
+package cost
+
+import (
+	"database/sql"
+	"database/sql/driver"
+	"testing"
+
+	mysqldriver "github.com/go-sql-driver/mysql"
+	"github.com/gorm-outbox/outbox/tests/internal/mysqltest"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/stretchr/testify/require"
+	"gorm.io/driver/mysql"
+	"gorm.io/driver/postgres"
+	"gorm.io/gorm"
+)
+
+// engine is what the test needs to know about a kind of server.
+type engine struct {
+	name string
+	// start returns a function that creates a database and returns its DSN.
+	start     func(t *testing.T) func(testing.TB) string
+	connector func(d *database, slow bool) (driver.Connector, error)
+	dialector func(pool *sql.DB) gorm.Dialector
+
+	rowsRead string   // query for the rows and index entries that have been read so far
+	numbers  string   // table with the column n, from 1 to its parameter
+	ago      string   // the time some seconds ago
+	uuid     string   // a string as a message ID
+	analyze  []string // after the tables are filled
+	vacuum   string   // removes old versions of rows; empty: the server does so at once
+}
+
+var engines = []engine{{
+	name: "postgres",
+	start: func(t *testing.T) func(testing.TB) string {
+		if rig.Cluster(t).Version() < 15_00_00 {
+			t.Skip("before PostgreSQL 15, the counts of rows arrive late")
+		}
+		return rig.CreateDatabase
+	},
+	connector: func(d *database, _ bool) (driver.Connector, error) {
+		config, err := pgx.ParseConfig(d.dsn + "&max_parallel_workers_per_gather=0&jit=off")
+		if err != nil {
+			return nil, err
+		}
+		if d.scale == 1 { // reading a small table whole is cheap, and would hide the growth
+			config.RuntimeParams["enable_seqscan"] = "off"
+		}
+		return stdlib.GetConnector(*config), nil
+	},
+	dialector: func(pool *sql.DB) gorm.Dialector { return postgres.New(postgres.Config{Conn: pool}) },
+
+	// The second function has what this connection has not reported yet.
+	rowsRead: `SELECT CAST(sum(pg_stat_get_tuples_returned(oid) + pg_stat_get_xact_tuples_returned(oid))
+		AS bigint) FROM pg_class WHERE relname LIKE 'outbox%'`,
+	numbers: "generate_series(1, %d) AS n",
+	ago:     "now() - (%s) * interval '1 second'",
+	uuid:    "CAST(%s AS uuid)",
+	analyze: []string{
+		"SELECT setval('outbox_id_seq', max(id)) FROM outbox",
+		"ALTER TABLE outbox SET (autovacuum_enabled = false)",
+		"ANALYZE outbox, outbox_processed",
+	},
+	vacuum: "VACUUM outbox",
+}, {
+	name: "mysql",
+	// Only the counters of the whole server include index entries that a condition rejects, so the
+	// test needs a server to itself. With these statistics, the plans are the same in every run.
+	start: func(t *testing.T) func(testing.TB) string {
+		server, err := mysqltest.Start(mysqltest.MySQL, false,
+			"--innodb-monitor-enable=dml_reads,icp_no_match", "--innodb-stats-persistent=ON",
+			"--innodb-stats-auto-recalc=OFF", "--innodb-stats-persistent-sample-pages=1000")
+		require.NoError(t, err)
+		t.Cleanup(server.Stop)
+		return server.CreateDatabase
+	},
+	connector: func(d *database, slow bool) (driver.Connector, error) {
+		config, err := mysqldriver.ParseDSN(d.dsn)
+		if err != nil {
+			return nil, err
+		}
+		config.InterpolateParams = slow // slowConn does not see prepared statements
+		return mysqldriver.NewConnector(config)
+	},
+	dialector: func(pool *sql.DB) gorm.Dialector { return mysql.New(mysql.Config{Conn: pool}) },
+
+	rowsRead: `SELECT CAST(sum(count) AS SIGNED) FROM information_schema.innodb_metrics
+		WHERE name IN ('dml_reads', 'icp_no_match')`,
+	numbers: `JSON_TABLE(concat('[0', repeat(',0', %d - 1), ']'), '$[*]' COLUMNS (n FOR ORDINALITY)) AS n`,
+	ago:     "UTC_TIMESTAMP(6) - INTERVAL (%s) SECOND",
+	uuid:    "%s",
+	analyze: []string{"ANALYZE TABLE outbox, outbox_processed"},
+}}

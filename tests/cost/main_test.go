@@ -1,0 +1,15 @@
+// Package cost checks that what a call reads does not grow with the outbox. It runs every exported
+// function that uses the database, and every page of the dashboard, on two databases of which one
+// is ten times as large, and compares the rows that the server has read.
+//
+// Run it with -v to see the numbers.
+package cost
+
+import (
+	"os"
+	"testing"
+
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+)
+
+func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }

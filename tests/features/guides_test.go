@@ -1,0 +1,252 @@
+package features
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"net/http"
+	"net/mail"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/transports/email/resend"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// This file has the examples of several guides as they are printed. scenario_test.go runs them.
+
+func TestTheScenarioHasEveryExampleOfTheGuides(t *testing.T) {
+	read := func(file string) string {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		return regexp.MustCompile(`\n\s+`).ReplaceAllString(string(text), "\n")
+	}
+	code := read("guides_test.go")
+	for _, guide := range []string{
+		"fan-out", "latest-only", "dead-letters", "scheduling", "idempotency", "delivery-reports",
+	} {
+		blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(read("../../docs/"+guide+".md"), -1)
+		require.NotEmpty(t, blocks, guide)
+		for _, block := range blocks {
+			require.True(t, strings.Contains(code, block[1]), "an example of %s.md is missing:\n%s", guide, block[1])
+		}
+	}
+}
+
+// fan-out.md and dead-letters.md
+
+func printedPlugin() outbox.Plugin {
+	return outbox.Plugin{
+		Route: outbox.RouteByType(map[string][]string{"order.paid": {"accounting", "warehouse"}}),
+
+		Undelivered: map[string]func(*gorm.DB, outbox.Record) error{"whatsapp": sendSMSInstead},
+	}
+}
+
+type Endpoint struct {
+	ID            int64
+	TenantID, URL string
+}
+
+func toEndpoints(tx *gorm.DB, m outbox.Message) ([]outbox.Message, error) {
+	if m.Topic != "webhook" {
+		return []outbox.Message{m}, nil
+	}
+	var endpoints []Endpoint
+	err := tx.Where("tenant_id = ?", m.TenantID).Order("id").Find(&endpoints).Error
+	var copies []outbox.Message
+	for _, endpoint := range endpoints {
+		m.Recipient = endpoint.URL
+		copies = append(copies, m)
+	}
+	return copies, err
+}
+
+func sendSMSInstead(tx *gorm.DB, r outbox.Record) error {
+	if r.Status == outbox.StatusExpired {
+		return nil // too late on any channel
+	}
+	sms := outbox.Message{
+		Topic: "sms", Type: r.Type, TenantID: r.TenantID, Recipient: r.Recipient, Payload: r.Payload,
+		// One SMS, even after a redrive. Revise changes the MessageID, which allows another.
+		IdempotencyKey: fmt.Sprintf("fallback:%d:%s", r.ID, r.MessageID),
+	}
+	if r.ExpiresAt != nil {
+		sms.ExpiresAt = *r.ExpiresAt
+	}
+	_, err := outbox.Enqueue(tx, sms)
+	return err
+}
+
+func printedConfig(whatsApp, sms outbox.Transport) outbox.ProcessorConfig {
+	return outbox.ProcessorConfig{
+		Topics: map[string]outbox.TopicConfig{
+			"whatsapp": {Transport: whatsApp, DeadLetter: sendSMSInstead},
+			"sms":      {Transport: sms},
+		},
+	}
+}
+
+// latest-only.md
+
+func updatePrice(tx *gorm.DB, price int) error {
+	_, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "prices", OrderingKey: "product:7", Replace: true, Payload: price,
+	})
+	return err
+}
+
+type Comment struct {
+	ID                    int64
+	ReaderID, ReaderEmail string
+}
+
+func (c *Comment) OutboxMessages(
+	_ context.Context, change outbox.Change,
+) ([]outbox.Message, error) {
+	if change.Op != outbox.OpCreate {
+		return nil, nil
+	}
+	return []outbox.Message{{
+		Topic: "email", Type: "digest", Recipient: c.ReaderEmail,
+		OrderingKey: "comments:" + c.ReaderID, Replace: true, Delay: 15 * time.Minute,
+	}}, nil
+}
+
+// scheduling.md
+
+func scheduleReminder(tx *gorm.DB) error {
+	_, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "email", Type: "payment_reminder", Recipient: "ana@example.com",
+		IdempotencyKey: "reminder:invoice-17",
+		Delay:          24 * time.Hour,
+	})
+	return err
+}
+
+func cancelReminder(tx *gorm.DB) error {
+	_, err := outbox.Cancel(tx, outbox.Filter{IdempotencyKey: "reminder:invoice-17"})
+	return err
+}
+
+func cancelClaimedReminder(db *gorm.DB) error {
+	_, err := outbox.CancelAll(db, outbox.CancelOptions{
+		Filter: outbox.Filter{IdempotencyKey: "reminder:invoice-17"},
+	})
+	return err
+}
+
+func sendLoginCode(tx *gorm.DB) error {
+	_, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "email", Type: "login_code", Recipient: "ana@example.com",
+		ExpiresAt: time.Now().Add(10 * time.Minute),
+	})
+	return err
+}
+
+func enqueueReport(db *gorm.DB, monday time.Time) error {
+	return db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{
+			Topic: "email", Type: "weekly_report", Recipient: "team@example.com",
+			IdempotencyKey: "weekly_report:" + monday.Format(time.DateOnly),
+		})
+		return err
+	})
+}
+
+// idempotency.md
+
+func confirmPayment(tx *gorm.DB) (outbox.Receipt, error) {
+	receipt, err := outbox.Enqueue(tx, outbox.Message{Topic: "email", IdempotencyKey: "order:42:paid"})
+	return receipt, err
+}
+
+type Booking struct {
+	ID   string `gorm:"size:36"`
+	Seat int
+}
+
+func createBooking(db *gorm.DB, b Booking) (result Booking, err error) {
+	err = db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{
+			Topic: "email", Type: "booking_confirmation", IdempotencyKey: "booking:" + b.ID, Payload: b,
+		})
+		if err != nil {
+			return err
+		}
+		// A repeated request gets the original booking.
+		return tx.Attrs(b).FirstOrCreate(&result, Booking{ID: b.ID}).Error
+	}, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	return result, err
+}
+
+func redeemCoupon(tx *gorm.DB, eventID string) (outbox.Receipt, error) {
+	receipt, err := outbox.Enqueue(tx, outbox.Message{
+		Topic: "credits", Type: "coupon.redeemed", MessageID: eventID,
+	})
+	return receipt, err
+}
+
+// delivery-reports.md
+
+func mountReports(mux *http.ServeMux, db *gorm.DB, secret string) error {
+	handler, err := resend.StatusHandler(resend.StatusConfig{DB: db, Secrets: []string{secret}})
+	if err != nil {
+		return err
+	}
+	mux.Handle("POST /webhooks/resend", handler)
+	return nil
+}
+
+type Suppression struct {
+	Address  string `gorm:"primaryKey;size:200"`
+	Reason   string // empty if the address may be used again
+	Reported int64  // Unix time of the latest report
+}
+
+func suppressAddresses(db *gorm.DB) error {
+	var reports []struct {
+		Recipient, ReportCode string
+		ReportStatus          outbox.ReportStatus
+		ReportAt              time.Time
+	}
+	err := db.Table("outbox").Select("recipient", "report_status", "report_code", "report_at").
+		Where("report_status IN ('bounced', 'complained') AND recipient <> ''").Find(&reports).Error
+	for _, r := range reports {
+		if err != nil || !r.ReportStatus.Permanent(r.ReportCode) {
+			continue
+		}
+		var s Suppression
+		err = db.FirstOrInit(&s, Suppression{Address: mailbox(r.Recipient)}).Error
+		if err == nil && r.ReportAt.Unix() > s.Reported {
+			s.Reason, s.Reported = cmp.Or(s.Reason, string(r.ReportStatus)), r.ReportAt.Unix()
+			err = db.Save(&s).Error
+		}
+	}
+	return err
+}
+
+// suppression.md
+
+// mailbox returns the same string for "Ana <Ana@example.com>" and "ana@example.com".
+func mailbox(recipient string) string {
+	if parsed, err := mail.ParseAddress(recipient); err == nil {
+		recipient = parsed.Address
+	}
+	return strings.ToLower(recipient)
+}
+
+func printedSuppression(db *gorm.DB) func(context.Context, outbox.Delivery) outbox.Decision {
+	suppressed := func(ctx context.Context, d outbox.Delivery) (reason string, err error) {
+		err = db.WithContext(ctx).Model(&Suppression{}).Where("address = ?", mailbox(d.Recipient)).
+			Select("reason").Scan(&reason).Error
+		return reason, err
+	}
+	return outbox.Suppress(suppressed)
+}

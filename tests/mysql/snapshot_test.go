@@ -1,0 +1,92 @@
+package mysql
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	driver "github.com/go-sql-driver/mysql"
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// Each action runs in a transaction that has already read something when a processor and other
+// transactions change the outbox. MariaDB's snapshot isolation, which is on by default since
+// 11.6.2, would roll it back with error 1020.
+func TestChangesAfterTheSnapshotRollNothingBack(t *testing.T) {
+	onBoth(t, changesAfterTheSnapshotRollNothingBack)
+}
+
+func changesAfterTheSnapshotRollNothingBack(t *testing.T, database newDatabase) {
+	dsn := database(t)
+	var strict func(*driver.Config)
+	if isMariaDB(t, open(t, dsn, nil)) {
+		strict = param("innodb_snapshot_isolation", "ON")
+	}
+	db := open(t, dsn, strict)
+	require.NoError(t, db.Use(outbox.Plugin{Undelivered: map[string]func(*gorm.DB, outbox.Record) error{
+		"email": func(*gorm.DB, outbox.Record) error { return nil },
+	}}))
+	for name, action := range actionsOnChangedRecords {
+		t.Run(name, func(t *testing.T) {
+			rig.Exec(t, db, "DELETE FROM outbox")
+			rig.Exec(t, db, "DELETE FROM outbox_processed")
+			retried := rig.Keyed("retried", "", "old")
+			retried.OrderingKey = "product:1"
+			old := rig.Enqueue(t, db, retried, rig.Keyed("cancelled", "", "lapsed"))[0]
+			require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+				rig.Count(t, tx, "outbox")
+				_, err := outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{Type: "cancelled"}})
+				require.NoError(t, err)
+				rig.Enqueue(t, db, rig.Keyed("sent", "", "new"))
+				require.Equal(t, 2, rig.Drain(t, db, rig.ByType).Claimed)
+				require.NoError(t, db.Transaction(func(other *gorm.DB) error { return consume(other, true) }))
+				return action(tx, old)
+			}))
+		})
+	}
+}
+
+// consume consumes a message, and fails unless that is its first time or not, as expected.
+func consume(tx *gorm.DB, first bool) error {
+	ran, err := outbox.ConsumeOnce(tx, "consumer", "message", func(*gorm.DB) error { return nil })
+	return succeeded(ran == first, err)
+}
+
+func enqueueing(ms ...outbox.Message) func(*gorm.DB, outbox.Receipt) error {
+	return func(tx *gorm.DB, _ outbox.Receipt) error {
+		_, err := outbox.EnqueueAll(tx, ms)
+		return err
+	}
+}
+
+func succeeded(ok bool, err error) error {
+	if err == nil && !ok {
+		return errors.New("the action had another result")
+	}
+	return err
+}
+
+var actionsOnChangedRecords = map[string]func(tx *gorm.DB, old outbox.Receipt) error{
+	"Replace":            enqueueing(outbox.Message{Topic: "email", Type: "retried", OrderingKey: "product:1", Replace: true}),
+	"a changed key":      enqueueing(rig.Keyed("x", "", "old")),
+	"a new key":          enqueueing(rig.Keyed("x", "", "new")),
+	"a lapsed key":       enqueueing(rig.Keyed("x", "", "lapsed")),
+	"several keys":       enqueueing(rig.Keyed("x", "", "z"), rig.Keyed("x", "", "new"), rig.Keyed("x", "", "lapsed")),
+	"a repeated consume": func(tx *gorm.DB, _ outbox.Receipt) error { return consume(tx, false) },
+	"Cancel": func(tx *gorm.DB, _ outbox.Receipt) error {
+		n, err := outbox.Cancel(tx, outbox.Filter{IdempotencyKey: "old"})
+		return succeeded(n == 1, err)
+	},
+	"Revise": func(tx *gorm.DB, old outbox.Receipt) error {
+		return succeeded(outbox.Revise(tx, old.ID, outbox.Revision{Payload: 2}))
+	},
+	"RecordReport": func(tx *gorm.DB, old outbox.Receipt) error {
+		return succeeded(outbox.RecordReport(tx, outbox.DeliveryReport{
+			Reference: outbox.Delivery{ID: old.ID, MessageID: old.MessageID}.Reference(),
+			Status:    outbox.ReportFailed, At: time.Now(),
+		}))
+	},
+}

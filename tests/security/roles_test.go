@@ -1,0 +1,119 @@
+package security
+
+import (
+	"context"
+	"errors"
+	"os"
+	"regexp"
+	"testing"
+
+	driver "github.com/go-sql-driver/mysql"
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+	"gorm.io/driver/mysql"
+	"gorm.io/gorm"
+)
+
+// grants returns the SQL of docs/security.md: for the service, for each task, and for features.
+func grants(t *testing.T) (service, tasks, features string) {
+	guide, err := os.ReadFile("../../docs/security.md")
+	require.NoError(t, err)
+	blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
+	require.Len(t, blocks, 3)
+	return blocks[0][1], blocks[1][1], blocks[2][1]
+}
+
+// denials fails the test for every statement that lacks a privilege, because a processor only logs
+// some of them.
+type denials struct{ t *testing.T }
+
+type statementKey struct{}
+
+func (denials) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	return context.WithValue(ctx, statementKey{}, q.SQL)
+}
+
+func (d denials) TraceQueryEnd(ctx context.Context, conn *pgx.Conn, q pgx.TraceQueryEndData) {
+	var denied *pgconn.PgError
+	if errors.As(q.Err, &denied) && denied.Code == "42501" {
+		d.t.Errorf("%s lacks a privilege for %s", conn.Config().User, ctx.Value(statementKey{}))
+	}
+}
+
+// withRoles returns an outbox with the roles, and a function that connects as one of them.
+func withRoles(t *testing.T, p outbox.Plugin, names ...string) (*rig.Rig, func(role string) *gorm.DB) {
+	r := rig.NewOn(t, rig.Cluster(t), p)
+	for _, role := range names {
+		r.Exec("CREATE ROLE " + role + " LOGIN")
+		t.Cleanup(func() { r.Exec("DROP OWNED BY " + role); r.Exec("DROP ROLE " + role) })
+	}
+	return r, func(role string) *gorm.DB {
+		return r.Open(func(c *pgx.ConnConfig) { c.User, c.Tracer = role, denials{t} })
+	}
+}
+
+func TestOneRoleRunsEveryFeature(t *testing.T) {
+	plugin := everyOption
+	plugin.Fair = true
+	r, as := withRoles(t, plugin, "shop")
+	service, _, _ := grants(t)
+	r.Exec(service)
+	shop := as("shop")
+	require.NoError(t, outbox.Migrate(shop), "a current schema needs no privilege")
+	roles{r.DB, shop, shop, shop, shop, shop}.useEveryFeature(t)
+	unwatched := r.Open(func(c *pgx.ConnConfig) { c.User = "shop" })
+	require.ErrorContains(t, unwatched.Exec("ALTER TABLE outbox ADD COLUMN x int").Error, "42501")
+}
+
+func TestOneRoleRunsEveryFeatureOnMySQL(t *testing.T) {
+	dsn := rig.MySQLDSN(t)
+	owner := rig.OpenGorm(t, mysql.Open(dsn), gorm.Config{})
+	require.NoError(t, everyOption.Migrate(owner))
+	config, err := driver.ParseDSN(dsn)
+	require.NoError(t, err)
+	config.User, config.Passwd = config.DBName, ""
+	rig.Exec(t, owner, "CREATE USER "+config.User)
+	t.Cleanup(func() { rig.Exec(t, owner, "DROP USER "+config.User) })
+	rig.Exec(t, owner, "GRANT SELECT, INSERT, UPDATE, DELETE ON "+config.DBName+".* TO "+config.User)
+	shop := rig.OpenGorm(t, mysql.Open(config.FormatDSN()), gorm.Config{})
+	require.NoError(t, shop.Use(everyOption))
+	roles{owner, shop, shop, shop, shop, shop}.useEveryFeature(t)
+	require.ErrorContains(t, shop.Exec("ALTER TABLE outbox ADD COLUMN x int").Error, "denied")
+}
+
+func TestRolesForEachTaskRunEveryFeature(t *testing.T) {
+	r, as := withRoles(t, everyOption, "shop_app", "shop_worker", "shop_hooks", "shop_operator", "shop_support")
+	_, tasks, features := grants(t)
+	r.Exec(tasks)
+	unwatched := func(role string) *gorm.DB { return r.Open(func(c *pgx.ConnConfig) { c.User = role }) }
+	requireNoFurtherPrivileges(t,
+		unwatched("shop_app"), unwatched("shop_worker"), unwatched("shop_hooks"), unwatched("shop_operator"))
+	all := roles{r.DB, as("shop_app"), as("shop_worker"), as("shop_hooks"), as("shop_operator"), as("shop_support")}
+	all.useBasicFeatures(t)
+	r.Exec(features)
+	all.useFurtherFeatures(t)
+}
+
+func requireNoFurtherPrivileges(t *testing.T, app, worker, hooks, operator *gorm.DB) {
+	const insert = "INSERT INTO outbox SELECT * FROM outbox"
+	for statement, roles := range map[string][]*gorm.DB{
+		"SELECT payload FROM outbox":           {app, hooks, operator},
+		"SELECT recipient FROM outbox":         {app, hooks, operator},
+		"UPDATE outbox SET recipient = 'x'":    {app, worker, hooks, operator},
+		"UPDATE outbox SET payload = '1'":      {app, worker, hooks, operator},
+		"UPDATE outbox SET topic = 'x'":        {app, worker, hooks, operator},
+		"UPDATE outbox SET status = 'pending'": {app, hooks},
+		"DELETE FROM outbox":                   {app, worker, hooks},
+		insert:                                 {worker, hooks, operator},
+		"ALTER TABLE outbox ADD COLUMN x int":  {app, worker, hooks, operator},
+	} {
+		for _, role := range roles {
+			require.ErrorContains(t, role.Exec(statement).Error, "42501", statement)
+		}
+	}
+	_, err := outbox.List(operator, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
+	require.ErrorContains(t, err, "42501")
+}

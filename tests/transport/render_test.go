@@ -1,0 +1,113 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/url"
+	"os"
+	"testing"
+	"time"
+
+	mysqldriver "github.com/go-sql-driver/mysql"
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/proxy"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/gorm-outbox/outbox/transports/email"
+	"github.com/gorm-outbox/outbox/transports/whatsapp"
+	"github.com/stretchr/testify/require"
+	"gorm.io/driver/mysql"
+	"gorm.io/gorm"
+)
+
+// requireAfterRender sends an email whose Render returns cause, and a WhatsApp message whose Params
+// does, and checks the status of both.
+func requireAfterRender(t *testing.T, want outbox.Status, cause error) {
+	t.Helper()
+	require.Error(t, cause)
+	t.Logf("%T: %v", cause, cause)
+	mail, err := email.New(email.Config{
+		From:   "orders@shop.example",
+		Render: func(context.Context, outbox.Delivery) (email.Message, error) { return email.Message{}, cause },
+		Sender: email.SenderFunc(func(context.Context, email.Email) (string, error) { return "", nil }),
+	})
+	require.NoError(t, err)
+	chat, err := whatsapp.New(whatsapp.Config{
+		Credentials: func(context.Context, string) (*whatsapp.Credentials, error) {
+			return &whatsapp.Credentials{PhoneNumberID: "1", Token: "token"}, nil
+		},
+		Params: func(context.Context, outbox.Delivery) (whatsapp.Template, error) { return whatsapp.Template{}, cause },
+		Sender: whatsapp.SenderFunc(
+			func(context.Context, whatsapp.Credentials, whatsapp.Message) (string, error) { return "", nil }),
+	})
+	require.NoError(t, err)
+	db := rig.OpenSQLite(t, gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	rig.Enqueue(t, db, outbox.Message{Topic: "email", Type: "digest", Recipient: "ana@example.test"},
+		outbox.Message{Topic: "whatsapp", Type: "digest", Recipient: "+34600000001"})
+	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"email": mail, "whatsapp": chat},
+		Logger:     slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	require.Equal(t, 2, p.ProcessOnce(t.Context()).Claimed)
+	require.Equal(t, 2, rig.Scalar[int](t, db, `SELECT count(*) FROM outbox WHERE status = ? AND attempts = 1
+		AND last_error_category = 'template' AND unknown_since IS NULL`, want), "%s after %v", want, cause)
+}
+
+func TestOnlyATransientErrorOfRenderIsRetried(t *testing.T) {
+	_, noFile := os.Open(t.TempDir() + "/missing")
+	_, badURL := url.ParseRequestURI(t.Name())
+	for _, cause := range []error{errors.New("no such order"), gorm.ErrRecordNotFound, noFile, badURL} {
+		requireAfterRender(t, outbox.StatusRejected, cause)
+	}
+	marked := &policy.Failure{Category: policy.CategoryTemplate, Class: policy.Transient, Err: noFile}
+	full := &mysqldriver.MySQLError{Number: 1040} // a full server sends no SQLSTATE
+	for _, cause := range []error{context.DeadlineExceeded, context.Canceled, marked, full} {
+		requireAfterRender(t, outbox.StatusPending, cause)
+	}
+}
+
+func TestAQueryOfRenderIsRetriedAfterAnOutage(t *testing.T) {
+	through := func(t *testing.T, addr string) *proxy.Proxy {
+		link, err := proxy.New(addr)
+		require.NoError(t, err)
+		t.Cleanup(link.Close)
+		return link
+	}
+	check := func(t *testing.T, db *gorm.DB, link *proxy.Proxy, sleep string, interrupted ...string) {
+		query := func(db *gorm.DB, sql string) error { return db.Raw(sql).Scan(&[]map[string]any{}).Error }
+		requireAfterRender(t, outbox.StatusRejected, query(db, "SELECT nothing FROM outbox"))
+		for _, sql := range interrupted {
+			requireAfterRender(t, outbox.StatusPending, query(db, sql))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		requireAfterRender(t, outbox.StatusPending, query(db.WithContext(ctx), sleep))
+
+		tx := db.Begin() // which cannot move to another connection
+		require.NoError(t, tx.Error)
+		defer tx.Rollback()
+		link.BeforeNextReply(link.Cut)
+		for range 2 {
+			requireAfterRender(t, outbox.StatusPending, query(tx, "SELECT 1"))
+		}
+		link.Refuse(true)
+		requireAfterRender(t, outbox.StatusPending, query(db, "SELECT 1"))
+	}
+	t.Run("postgres", func(t *testing.T) {
+		r := rig.New(t)
+		link := through(t, r.Addr())
+		check(t, r.Open(rig.Through(link.Addr())), link, "SELECT pg_sleep(1)",
+			"SELECT pg_terminate_backend(pg_backend_pid())", "SELECT pg_cancel_backend(pg_backend_pid()), pg_sleep(1)")
+	})
+	t.Run("mariadb", func(t *testing.T) {
+		cfg, err := mysqldriver.ParseDSN(rig.NewMariaDB(t).DSN)
+		require.NoError(t, err)
+		link := through(t, cfg.Addr)
+		cfg.Addr = link.Addr()
+		check(t, rig.OpenGorm(t, mysql.Open(cfg.FormatDSN()), gorm.Config{}), link, "SELECT sleep(1)",
+			"KILL connection_id()", "KILL QUERY connection_id()")
+	})
+}

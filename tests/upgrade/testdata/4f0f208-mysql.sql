@@ -1,0 +1,96 @@
+CREATE TABLE `outbox` (
+  `id` bigint NOT NULL AUTO_INCREMENT,
+  `tenant_id` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL DEFAULT '',
+  `topic` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `type` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `recipient` varchar(2000) COLLATE utf8mb4_0900_bin NOT NULL,
+  `payload` longtext COLLATE utf8mb4_0900_bin NOT NULL,
+  `headers` longtext COLLATE utf8mb4_0900_bin,
+  `message_id` char(36) COLLATE utf8mb4_0900_bin NOT NULL,
+  `idempotency_key` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `replaces` bigint DEFAULT NULL,
+  `ordering_key` varchar(200) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `status` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `attempts` int NOT NULL,
+  `max_attempts` int NOT NULL,
+  `due_at` datetime(6) NOT NULL,
+  `expires_at` datetime(6) DEFAULT NULL,
+  `lease_token` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `lease_owner` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `leased_until` datetime(6) DEFAULT NULL,
+  `last_error_category` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `last_error_code` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `last_error_text` varchar(2000) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `external_id` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `history` longtext COLLATE utf8mb4_0900_bin,
+  `unknown_since` datetime(6) DEFAULT NULL,
+  `report_status` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `report_code` varchar(255) COLLATE utf8mb4_0900_bin DEFAULT NULL,
+  `report_at` datetime(6) DEFAULT NULL,
+  `sent_at` datetime(6) DEFAULT NULL,
+  `dead_at` datetime(6) DEFAULT NULL,
+  `blocks_key` tinyint(1) DEFAULT NULL,
+  `created_at` datetime(6) NOT NULL,
+  `updated_at` datetime(6) NOT NULL,
+  `due_before_hold` datetime(6) DEFAULT NULL,
+  `failing_since` datetime(6) DEFAULT NULL,
+  `copy_id` bigint DEFAULT NULL,
+  `redacted_at` datetime(6) DEFAULT NULL,
+  `open_key` varchar(200) COLLATE utf8mb4_0900_bin GENERATED ALWAYS AS ((case when ((`sent_at` is null) and ((`dead_at` is null) or (0 <> `blocks_key`))) then `ordering_key` end)) STORED,
+  PRIMARY KEY (`id`),
+  UNIQUE KEY `outbox_key` (`tenant_id`,`idempotency_key`),
+  KEY `outbox_due` (`topic`,`sent_at`,`dead_at`,`ordering_key`,`due_at`,`id`),
+  KEY `outbox_order` (`topic`,`open_key`,`id`),
+  KEY `outbox_external` (`external_id`,`topic`,`failing_since`),
+  KEY `outbox_dead` (`dead_at`,`id`)
+) ENGINE=InnoDB AUTO_INCREMENT=17 DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_bin;
+INSERT INTO `outbox` (`id`, `tenant_id`, `topic`, `type`, `recipient`, `payload`, `headers`, `message_id`, `idempotency_key`, `replaces`, `ordering_key`, `status`, `attempts`, `max_attempts`, `due_at`, `expires_at`, `lease_token`, `lease_owner`, `leased_until`, `last_error_category`, `last_error_code`, `last_error_text`, `external_id`, `history`, `unknown_since`, `report_status`, `report_code`, `report_at`, `sent_at`, `dead_at`, `blocks_key`, `created_at`, `updated_at`, `due_before_hold`, `failing_since`, `copy_id`, `redacted_at`) VALUES (1,'acme','email','sent','','null',NULL,'01a2b305-3fd3-709a-a69b-1f1b9e8965c6','order:1',0,NULL,'sent',1,16,'2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'sent',NULL,NULL,'delivered','250','2026-12-26 15:43:15.442971','2026-12-26 15:43:15.436780',NULL,NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.436780',NULL,NULL,NULL,NULL),(2,'acme','email','retrying','','null',NULL,'01a2b305-3fd3-70ad-8ee1-02022040cca7','order:2',0,NULL,'pending',1,16,'2026-12-26 15:43:44.219220',NULL,NULL,NULL,NULL,'network','503',NULL,NULL,'[{\"at\": \"2026-12-26T15:43:15.440893Z\", \"code\": \"503\", \"owner\": \"worker\", \"status\": \"pending\", \"attempt\": 1, \"category\": \"network\"}]',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.440893',NULL,'2026-12-26 15:43:15.413169',NULL,NULL),(3,'','email','rejected','','null',NULL,'01a2b305-3fd3-70b3-bf62-5ffb6470fc99',NULL,NULL,NULL,'rejected',1,16,'2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL,'number','no_such_user',NULL,NULL,'[{\"at\": \"2026-12-26T15:43:15.440893Z\", \"code\": \"no_such_user\", \"owner\": \"worker\", \"status\": \"rejected\", \"attempt\": 1, \"category\": \"number\"}]',NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.440893',NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.440893',NULL,NULL,NULL,NULL),(4,'','email','failed','','null',NULL,'01a2b305-3fd3-70b7-94bf-30e2c9156161',NULL,NULL,NULL,'failed',1,1,'2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL,'network','503',NULL,NULL,'[{\"at\": \"2026-12-26T15:43:15.440893Z\", \"code\": \"503\", \"owner\": \"worker\", \"status\": \"failed\", \"attempt\": 1, \"category\": \"network\"}]',NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.440893',NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.440893',NULL,NULL,NULL,NULL),(5,'','email','cancelled','','null',NULL,'01a2b305-3fd3-70bc-827b-89569a378d87',NULL,NULL,NULL,'cancelled',0,16,'2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.419679',NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.419679',NULL,NULL,NULL,NULL),(6,'','email','scheduled','','null',NULL,'01a2b305-3fd3-70cc-997e-0d88a0b02c03',NULL,NULL,NULL,'pending',0,16,'2099-01-01 00:00:00.000000',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL),(7,'blue','email','paused tenant','','null',NULL,'01a2b305-3fd3-70d2-a1ab-99d0c05d1868',NULL,NULL,NULL,'pending',0,16,'2026-12-26 16:43:15.423419',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.413169','2026-12-26 15:43:15.413169',NULL,NULL,NULL),(8,'','news','paused topic','','null',NULL,'01a2b305-3fd3-70d6-84de-8d018d2177e9',NULL,NULL,NULL,'pending',0,16,'2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL),(9,'','sms','limited','','null',NULL,'01a2b305-3fd3-70d9-b4de-d8c622f06054',NULL,NULL,NULL,'pending',0,16,'2026-12-26 15:44:21.438272',NULL,NULL,NULL,NULL,'rate_limited',NULL,NULL,NULL,'[{\"at\": \"2026-12-26T15:43:15.440893Z\", \"code\": null, \"owner\": \"worker\", \"status\": \"pending\", \"attempt\": 1, \"category\": \"rate_limited\"}]',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.440893',NULL,'2026-12-26 15:43:15.413169',NULL,NULL),(10,'','orders','blocking','','null',NULL,'01a2b305-3fd3-70dd-8405-cf8e0f68ea20',NULL,NULL,'order:1','rejected',1,16,'2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL,'number','no_such_user',NULL,NULL,'[{\"at\": \"2026-12-26T15:43:15.440893Z\", \"code\": \"no_such_user\", \"owner\": \"worker\", \"status\": \"rejected\", \"attempt\": 1, \"category\": \"number\"}]',NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.440893',1,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.440893',NULL,NULL,NULL,NULL),(11,'','orders','blocked','','null',NULL,'01a2b305-3fd3-70e0-b2a2-c64cc0b3a0b6',NULL,NULL,'order:1','pending',0,16,'2026-12-26 15:43:15.413169',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.413169','2026-12-26 15:43:15.440893',NULL,NULL,NULL,NULL),(12,'','email','pending','ann@example.com','{\"amount\": 12345678901234567890.10, \"name\": \"Zoë 🚚\"}','{\"traceparent\":\"00-1\"}','01a2b305-3ff5-7a4b-bfee-860b0b445fe8',NULL,NULL,NULL,'pending',0,16,'2026-12-26 15:43:15.446004',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.446004','2026-12-26 15:43:15.446004',NULL,NULL,NULL,NULL),(13,'','email','expired','','null',NULL,'01a2b305-3ff5-7abb-98a6-48ffb3e6bf57',NULL,NULL,NULL,'pending',0,16,'2026-12-26 15:43:15.446004','2026-12-26 15:44:15.445512',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.446004','2026-12-26 15:43:15.446004',NULL,NULL,NULL,NULL),(14,'','orders','first','','null',NULL,'01a2b305-3ff5-7ac0-90b6-0b61227a48fc',NULL,NULL,'order:2','pending',0,16,'2026-12-26 15:43:15.446004',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.446004','2026-12-26 15:43:15.446004',NULL,NULL,NULL,NULL),(15,'','orders','second','','null',NULL,'01a2b305-3ff5-7ac2-82f0-74e3c467707d',NULL,NULL,'order:2','pending',0,16,'2026-12-26 15:43:15.446004',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.446004','2026-12-26 15:43:15.446004',NULL,NULL,NULL,NULL),(16,'','push','leased','','null',NULL,'01a2b305-3ff5-7ac5-8a57-115d8cc78597',NULL,NULL,NULL,'processing',1,16,'2026-12-26 15:43:15.446004',NULL,'Eb6QfbG9PbyHR5tm','worker','2026-12-26 15:45:15.449683',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2026-12-26 15:43:15.446004','2026-12-26 15:43:15.449683',NULL,NULL,NULL,NULL);
+CREATE TABLE `outbox_lanes` (
+  `topic` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `tenant_id` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `paused_until` datetime(6) DEFAULT NULL,
+  `note` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `reason` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `held_until` datetime(6) DEFAULT NULL,
+  `failures` bigint NOT NULL,
+  `opened` bigint NOT NULL,
+  `fence` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `updated_at` datetime(6) NOT NULL,
+  `tokens` bigint DEFAULT NULL,
+  `granted` bigint DEFAULT NULL,
+  `refilled_at` datetime(6) DEFAULT NULL,
+  `rate` bigint DEFAULT NULL,
+  PRIMARY KEY (`topic`,`tenant_id`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_bin;
+INSERT INTO `outbox_lanes` VALUES ('email','blue','9999-12-31 00:00:00.000000','by Bob','',NULL,0,0,'','2026-12-26 15:43:15.407534',NULL,NULL,NULL,NULL),('news','','9999-12-31 00:00:00.000000','by Ann','',NULL,0,0,'','2026-12-26 15:43:15.406712',NULL,NULL,NULL,NULL),('sms','',NULL,'','rate_limited','2026-12-26 15:44:20.631321',0,0,'XcIRCvpEsnEJ0BEW','2026-12-26 15:43:15.442575',NULL,NULL,NULL,NULL);
+CREATE TABLE `outbox_minutes` (
+  `minute` bigint NOT NULL,
+  `topic` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `sent` bigint NOT NULL,
+  `failed` bigint NOT NULL,
+  PRIMARY KEY (`minute`,`topic`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_bin;
+CREATE TABLE `outbox_operations` (
+  `id` bigint NOT NULL AUTO_INCREMENT,
+  `action` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `actor` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `selection` longtext COLLATE utf8mb4_0900_bin,
+  `state` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `done` bigint NOT NULL,
+  `expected` bigint NOT NULL,
+  `rate` bigint NOT NULL,
+  `note` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `stopping` bigint NOT NULL,
+  `began_at` datetime(6) DEFAULT NULL,
+  `updated_at` datetime(6) DEFAULT NULL,
+  `ended_at` datetime(6) DEFAULT NULL,
+  PRIMARY KEY (`id`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_bin;
+CREATE TABLE `outbox_processed` (
+  `consumer` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `message_id` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL,
+  `processed_at` datetime(6) NOT NULL,
+  `tenant_id` varchar(255) COLLATE utf8mb4_0900_bin NOT NULL DEFAULT '',
+  PRIMARY KEY (`consumer`,`message_id`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_bin;
+INSERT INTO `outbox_processed` VALUES ('billing','message 1','2026-12-26 15:43:15.445314','');
