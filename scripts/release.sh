@@ -3,8 +3,9 @@
 # the last commit.
 #
 #   --main   by the number of that commit, for what is not released. This makes one commit.
-#   vX.Y.Z   tags the core, then raises, commits and tags the modules that need no untagged one, until
-#            none is left. It prints the command that pushes all of it.
+#   vX.Y.Z   dates the version in the changelog and tags the core. It then raises, commits and tags the
+#            modules that need no untagged one, until none is left. It prints the command that pushes
+#            all of it. .github/workflows/release.yml runs this.
 #
 # It pushes nothing and needs no network: git serves the repository from this directory.
 set -eu
@@ -17,10 +18,8 @@ die() {
 }
 
 release=${1-}
-case $release in
---main | v[0-9]*.[0-9]*.[0-9]*) ;;
-*) die "usage: scripts/release.sh --main | vX.Y.Z" ;;
-esac
+echo "$release" | grep -Eqx -e '--main|v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?' ||
+	die "usage: scripts/release.sh --main | vX.Y.Z"
 [ -z "$(git status --porcelain)" ] || die "commit or remove your changes first"
 [ -z "$(git tag --list -- "$release" "*/$release")" ] || die "$release is tagged already"
 
@@ -74,6 +73,12 @@ if [ "$release" = --main ]; then
 	exit
 fi
 
+heading="## ${release#v}"
+grep -Fqx "$heading - unreleased" CHANGELOG.md ||
+	die "CHANGELOG.md has no heading \"$heading - unreleased\""
+sed "s/^$heading - unreleased$/$heading - $(date -u +%F)/" CHANGELOG.md >"$tmp/changelog"
+cp "$tmp/changelog" CHANGELOG.md
+git commit -q --all -m "Release $release"
 git tag "$release"
 tags=$release
 while [ -n "$modules" ]; do
