@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/dbconn"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
@@ -86,7 +87,7 @@ func (r *Runner) call(ctx context.Context, h Handler, id int64) (bool, error) {
 			if marked, err = r.store.MarkHandled(tx, id); err != nil || !marked {
 				return err
 			}
-			return h.Call(tx, id)
+			return dbconn.Inspectable(h.Call(tx, id))
 		})
 		returned = true
 	}()

@@ -67,7 +67,7 @@ func (w *Worker) listenOnce(ctx context.Context, heard func()) error {
 			ended <- err
 		}()
 		if failed := w.shared.cfg.Listen(ctx, heard); failed != nil {
-			err = failed
+			err = dbconn.Inspectable(failed)
 		}
 	}()
 	return <-ended
