@@ -199,3 +199,14 @@ func TestRoundTripper(t *testing.T) {
 	_, err := transport.Send(ctx, delivery(e.URL))
 	require.Equal(t, policy.Failure{Category: policy.CategoryTimeout, Code: "timeout"}, failure(t, err))
 }
+
+func TestATLSConfigThatOffersHTTP2(t *testing.T) {
+	protocols := []string{"h2", "http/1.1"}
+	e := newUnstartedEndpoint(t)
+	e.TLS = &tls.Config{NextProtos: protocols}
+	e.StartTLS()
+	cfg := e.config()
+	cfg.TLS.NextProtos = protocols
+	require.NoError(t, send(t, newTransport(t, cfg), e.URL))
+	require.Equal(t, []string{"h2", "http/1.1"}, cfg.TLS.NextProtos)
+}

@@ -41,6 +41,9 @@ func newDialer(cfg Config) *dialer {
 	if d.tls == nil {
 		d.tls = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
+	// net/http adds h2 to a config that it is given, but these connections speak only HTTP/1.1.
+	d.tls.NextProtos = slices.DeleteFunc(slices.Clone(d.tls.NextProtos),
+		func(protocol string) bool { return protocol == "h2" })
 	if d.tls.ClientSessionCache == nil {
 		d.tls.ClientSessionCache = tls.NewLRUClientSessionCache(maxSessions)
 	}
