@@ -222,7 +222,8 @@ SELECT 'row-level security applies to this role and may hide messages from it; g
 WHERE row_security_active('{table}')
 UNION ALL
 SELECT 'the index ' || CAST(indexrelid AS regclass) || ' is invalid, so queries cannot use it; unless it is being built, run: ' ||
-	'REINDEX INDEX CONCURRENTLY ' || CAST(indexrelid AS regclass)
+	CASE WHEN CAST(CAST(indexrelid AS regclass) AS text) ~ '_cc(new|old)[0-9"]*$'
+	THEN 'DROP' ELSE 'REINDEX' END || ' INDEX CONCURRENTLY ' || CAST(indexrelid AS regclass)
 FROM pg_index WHERE indrelid = to_regclass('{table}') AND NOT indisvalid
 UNION ALL
 SELECT 'the encoding of the database is ' || current_setting('server_encoding') ||

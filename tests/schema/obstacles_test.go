@@ -89,3 +89,16 @@ func TestProcessor_WarnsOfAnInvalidIndex(t *testing.T) {
 	rig.Exec(t, db, repair)
 	require.Empty(t, warnings(t, db))
 }
+
+func TestProcessor_AdvisesDroppingWhatAnInterruptedReindexLeft(t *testing.T) {
+	r := rig.New(t)
+	writer := rig.Begin(t, r.DB)
+	rig.Exec(t, writer, "DELETE FROM outbox")
+	impatient := r.Open(rig.Setting("lock_timeout", "50"))
+	require.Error(t, impatient.Exec("REINDEX INDEX CONCURRENTLY outbox_pkey").Error)
+	require.NoError(t, writer.Rollback().Error)
+	const repair = "DROP INDEX CONCURRENTLY outbox_pkey_ccnew"
+	require.Contains(t, warnings(t, r.DB), repair)
+	r.Exec(repair)
+	require.Empty(t, warnings(t, r.DB))
+}
