@@ -197,7 +197,8 @@ type Config struct {
 	// Resolver resolves host names. Nil means [net.DefaultResolver].
 	Resolver *net.Resolver
 	// TLS configures the TLS client, for example its root certificates. Defaults to the system
-	// roots and TLS 1.2 or later. New clones it and adds a session cache if it has none.
+	// roots and TLS 1.2 or later. New clones it and adds a session cache if it has none. Endpoints
+	// that renegotiate, as IIS can, fail with the code no_answer unless Renegotiation is set.
 	TLS *tls.Config
 	// IdleConnTimeout is how long an idle connection is kept for the next message to the same
 	// scheme, host and port; at least 1 millisecond. Zero disables connection reuse, which suits
