@@ -33,23 +33,23 @@ func (f Filter) erasable() condition {
 // toErase returns the ids of the selected records and of those that were resent from or as them.
 //
 // An erased record has no recipient, so it could not lead another call with this filter to a copy
-// for another address. Such copies therefore come first, and while one matches busy, its whole
-// chain is left out.
-func (s *Store) toErase(db *gorm.DB, f Filter, busy condition) ([]int64, error) {
+// for another address. Such copies are therefore a group of their own, which the caller must finish
+// before the next. While one of them matches busy, its whole chain is left out.
+func (s *Store) toErase(db *gorm.DB, f Filter, busy condition) (groups [][]int64, err error) {
 	selected, err := s.idsOf(db, f, f.erasable(), 0)
 	if err != nil {
 		return nil, err
 	}
 	all, err := s.withResent(db, f, selected)
 	if err != nil || f.Recipient == "" {
-		return all, err
+		return [][]int64{all}, err
 	}
 	linked := without(all, selected)
 	kept, err := s.among(db, linked, "id", busy)
 	if err == nil {
 		kept, err = s.withResent(db, f, kept)
 	}
-	return without(append(linked, selected...), kept), err
+	return [][]int64{without(linked, kept), without(selected, kept)}, err
 }
 
 // withResent returns ids, in order, with the originals and the copies of SendAgain that they link
