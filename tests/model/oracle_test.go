@@ -373,6 +373,10 @@ func (m *model) revise(id int64, recipient string) *modelRecord {
 		return nil
 	}
 	r.recipient, r.replaces, r.unknownSince = recipient, cmp.Or(r.replaces, id), never
+	r.reported, r.reportedCode = "", ""
+	if r.status == outbox.StatusPending {
+		r.reportedAt = time.Time{}
+	}
 	return r
 }
 
