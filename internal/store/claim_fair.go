@@ -2,6 +2,9 @@ package store
 
 import (
 	"context"
+	"slices"
+
+	"gorm.io/gorm"
 )
 
 // With fair claims, the index of records without ordering keys is sorted by tenant. A claim walks
@@ -18,6 +21,31 @@ func (q *Queue) ClaimFair(
 	claims, next, err = q.step(ctx, r, q.engine.claimFair)
 	sortByDue(claims)
 	return claims, next, err
+}
+
+// WaitingTenants reads at most tenantReads parts of the index, each with tenantPart entries.
+const (
+	tenantReads = 1000
+	tenantPart  = 50
+)
+
+// WaitingTenants returns the tenants that have unfinished records without ordering keys, or at
+// least the first tenantReads of them. Each read skips the rest of the last tenant's backlog.
+func (q *Queue) WaitingTenants(ctx context.Context, topic string) (tenants []string, err error) {
+	db, statement := q.session(ctx), q.sql[tenantsSQL]
+	operator, after := ">=", firstTenants[q.options.TenantType]
+	for range tenantReads {
+		part, err := collectTexts(db, statement, topic, gorm.Expr(operator), after, tenantPart)
+		if err != nil {
+			return nil, err
+		}
+		tenants = append(tenants, part...)
+		if len(part) < tenantPart {
+			break
+		}
+		operator, after = ">", part[len(part)-1]
+	}
+	return slices.Compact(tenants), nil
 }
 
 // firstTenants maps types of the tenant column to their lowest values.

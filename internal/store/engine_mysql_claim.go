@@ -15,6 +15,7 @@ var mysqlClaims = map[query]string{
 	lockRunsSQL:     mysqlLockRuns,
 	scheduledSQL:    mysqlScheduled,
 	claimFairSQL:    mysqlWalkTenants,
+	tenantsSQL:      mysqlTenants,
 	lockShareSQL:    mysqlLockShare,
 	lockTenantsSQL:  mysqlLockTenants,
 	leaseSQL:        mysqlLease,
@@ -197,6 +198,11 @@ const (
 SELECT concat({tenant}), CASE WHEN due_at <= {now} THEN id END FROM {table} FORCE INDEX ({claim index})
 WHERE topic = @topic AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND {tenant} @operator @after
 ORDER BY {tenant}, due_at, id LIMIT @size`
+
+	mysqlTenants = `
+SELECT concat({tenant}) FROM {table} FORCE INDEX ({claim index})
+WHERE topic = ? AND ` + unordered + ` AND {tenant} ? ?
+ORDER BY {tenant} LIMIT ?`
 
 	// mysqlLockShare locks the share of one tenant.
 	mysqlLockShare = `

@@ -7,6 +7,11 @@ var returningSQL = map[query]string{
 	tenantTerm: returningTenant,
 	tenantText: `CAST({tenant} AS text)`,
 
+	tenantsSQL: `
+SELECT CAST(o.{tenant} AS text) FROM {table} AS o
+WHERE topic = ? AND ` + unordered + ` AND o.{tenant} ? CAST(? AS {tenant type})
+ORDER BY o.{tenant} LIMIT ?`,
+
 	// One index lookup per topic.
 	unfinishedTopicsSQL: `
 WITH RECURSIVE t(topic) AS (

@@ -3,6 +3,7 @@ package contract
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -136,7 +138,28 @@ func checkFairTypes(t *testing.T, db *gorm.DB) {
 			require.Equal(t, 2, processor.ProcessOnce(context.Background()).Sent)
 		}
 		require.Zero(t, processor.ProcessOnce(context.Background()).Claimed)
+		requireFairJob(t, db, p, ids[p.Tenant.Type])
 	}
+}
+
+// requireFairJob checks that a job with a rate reaches all tenants, wherever its walk starts.
+func requireFairJob(t *testing.T, db *gorm.DB, p outbox.Plugin, tenants []string) {
+	const each = 20 // together, more than one read of the index returns
+	var messages []outbox.Message
+	for _, tenant := range slices.Repeat(tenants, each) {
+		messages = append(messages, of(tenant, "job"))
+	}
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := p.EnqueueAll(tx, messages)
+		return err
+	}))
+	job, err := p.NewProcessor(db, outbox.ProcessorConfig{Topics: map[string]outbox.TopicConfig{
+		messages[0].Topic: {Transport: outboxtest.NewRecorder(), Rate: policy.Rate{PerSecond: 1000}},
+	}})
+	require.NoError(t, err)
+	summary := job.ProcessAll(t.Context())
+	require.Zero(t, summary.Errors)
+	require.Equal(t, len(messages), summary.Sent)
 }
 
 func checkFairAlone(t *testing.T, db *gorm.DB) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"gorm.io/gorm"
 )
@@ -256,6 +257,18 @@ var byMessageID = []entry{
 
 // fair are the calls that run other statements with Plugin.Fair.
 var fair = slices.Concat(fairDelivery, []entry{
+	{"Processor.ProcessAll: with a Rate", upTo(4 * 1000), func(w *world) error {
+		rig.Enqueue(w.t, w.db, outbox.Message{Topic: email, TenantID: "tenant-1"})
+		cfg := processorConfig(email)
+		cfg.Transports = nil
+		cfg.Topics = map[string]outbox.TopicConfig{
+			email: {Transport: &rig.Mailbox{}, Rate: policy.Rate{PerSecond: 1000}},
+		}
+		return w.deliver(cfg, func(p *outbox.Processor) error {
+			p.ProcessAll(w.t.Context())
+			return nil
+		})
+	}},
 	{"StatsUpTo", bounded, func(w *world) error { return some(outbox.StatsUpTo(w.db, 100)) }},
 	{"Workers", scans(backlog), func(w *world) error { return some(outbox.Workers(w.db)) }},
 })

@@ -390,6 +390,11 @@ WITH recent AS (
 )
 SELECT ordering_key FROM recent;
 
+-- name: tenants
+SELECT concat(`tenant_id`) FROM `outbox` FORCE INDEX (`outbox_due`)
+WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND `tenant_id` ? ?
+ORDER BY `tenant_id` LIMIT ?;
+
 -- name: fairTopicsWithWork
 WITH t AS (
 	SELECT topic FROM JSON_TABLE(?, '$[*]' COLUMNS (topic varchar(255) CHARACTER SET utf8mb4 PATH '$')) AS t

@@ -955,6 +955,11 @@ WITH recent AS (
 )
 SELECT ordering_key FROM recent;
 
+-- name: tenants
+SELECT CAST(o."tenant_id" AS text) FROM "outbox" AS o
+WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o."tenant_id" ? CAST(? AS text)
+ORDER BY o."tenant_id" LIMIT ?;
+
 -- name: fairTopicsWithWork
 WITH t AS MATERIALIZED (SELECT * FROM json_array_elements_text(CAST(? AS json)) AS t(text)), w AS MATERIALIZED (SELECT t.text, CASE WHEN (
 	SELECT r.id FROM "outbox" AS r WHERE r.topic = t.text AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL

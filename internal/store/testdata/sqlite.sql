@@ -793,6 +793,11 @@ WITH recent AS (
 )
 SELECT ordering_key FROM recent;
 
+-- name: tenants
+SELECT CAST(o.`tenant_id` AS text) FROM `outbox` AS o
+WHERE topic = ? AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL AND o.`tenant_id` ? CAST(? AS text)
+ORDER BY o.`tenant_id` LIMIT ?;
+
 -- name: fairTopicsWithWork
 WITH t AS MATERIALIZED (SELECT value AS text FROM json_each(?)), w AS MATERIALIZED (SELECT t.text, CASE WHEN (
 	SELECT r.id FROM `outbox` AS r
