@@ -173,7 +173,31 @@ func (s *sender) holdTogether(call []*claim) (held bool) {
 			c.wait = wait
 		}
 	}
+	if held {
+		s.warnOfHeldCall(call)
+	}
 	return held
+}
+
+// warnOfHeldCall logs, once a minute, that a message waits for the hold of another tenant or type.
+// Nothing else shows the operator that the hold reaches beyond its lane.
+func (s *sender) warnOfHeldCall(call []*claim) {
+	var held, free *claim
+	for _, c := range call {
+		if s.shared.lanes.Allow(c.Claim, c.probes) {
+			free = c
+		} else {
+			held = c
+		}
+	}
+	logged := &s.shared.heldCallLogged
+	last, now := logged.Load(), time.Now().Unix()
+	if held == nil || free == nil || now-last < 60 || !logged.CompareAndSwap(last, now) {
+		return
+	}
+	s.shared.cfg.Logger.Warn("outbox: messages wait until another tenant or type is resumed, "+
+		"because they share a keyed call whose response was lost",
+		"table", s.shared.cfg.Table, "topic", free.Topic, "id", free.ID, "held_id", held.ID)
 }
 
 // waitTogether makes all messages of a repeated call wait if one of them is left out and must be

@@ -48,3 +48,26 @@ func TestAKeyedCallThatLosesAMessageIsLogged(t *testing.T) {
 		})
 	}
 }
+
+func TestAPauseThatHoldsOtherMessagesOfAKeyedCallIsLogged(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		paused   outbox.Lane
+		warnings int
+	}{
+		"a tenant":  {outbox.Lane{Topic: rig.Orders, TenantID: "t0"}, 1},
+		"a type":    {outbox.Lane{Topic: rig.Orders, Type: "t0"}, 1},
+		"the topic": {outbox.Lane{Topic: rig.Orders}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRepeats(t, rig.New(t).DB)
+			rig.Exec(t, s.db, "UPDATE outbox SET type = tenant_id")
+			s.lose()
+			require.NoError(t, outbox.Pause(s.db, c.paused, outbox.PauseOptions{}))
+			var log strings.Builder
+			s.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			require.Zero(t, s.once().Sent)
+			require.Equal(t, c.warnings, strings.Count(log.String(), "share a keyed call"))
+		})
+	}
+}
