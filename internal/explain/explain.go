@@ -21,7 +21,7 @@ func Describe(s *store.Store, db *gorm.DB, table string, r Record, now time.Time
 		turn := r.DueAt
 		r.DueAt, r.turn = *r.DueBeforeHold, &turn
 	}
-	why := r.reason(now)
+	why := r.reason(now) + r.doubt()
 	if r.Status.Dead() && r.RedactedAt == nil && !r.replaced() {
 		why += remedy(r.ID, table)
 	}

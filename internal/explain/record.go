@@ -20,6 +20,7 @@ type Record struct {
 	LeaseOwner            *string       // set while processing
 	BlocksKey             *bool         // set if dead and blocking its ordering key
 	CopyID                *int64        // set by SendAgain
+	UnknownSince          *time.Time    // start of the first attempt with an unknown outcome
 
 	LastErrorCategory, LastErrorCode, LastErrorText *string // the last failed attempt
 	ReportStatus, ReportCode                        *string // the provider's delivery report
@@ -49,7 +50,7 @@ func (r Record) reason(now time.Time) string {
 			"was sent at %s, on attempt %d%s%s", at(r.SentAt), r.Attempts, r.report(), r.copied(),
 		)
 	case policy.StatusCancelled:
-		return "was cancelled at " + at(r.DeadAt) + ", before it was sent"
+		return "was cancelled at " + at(r.DeadAt)
 	case policy.StatusExpired:
 		return fmt.Sprintf(
 			"expired at %s because it was not sent by %s", at(r.DeadAt), at(r.ExpiresAt),
@@ -115,6 +116,15 @@ func (r Record) reasonPending(now time.Time) string {
 		return fmt.Sprintf("has been due since %s and is waiting for a processor to claim it%s",
 			due, r.lastError())
 	}
+}
+
+// doubt warns that a message that did not end as sent may have reached its recipient.
+func (r Record) doubt() string {
+	if r.DeadAt == nil || r.UnknownSince == nil {
+		return ""
+	}
+	return "; it may have arrived, because the outcome of the attempt at " + at(r.UnknownSince) +
+		" is unknown" + r.report()
 }
 
 // failing says since when a message could have been sent that an attempt has failed to send.
