@@ -190,9 +190,7 @@ func (s *sender) warnOfHeldCall(call []*claim) {
 			held = c
 		}
 	}
-	logged := &s.shared.heldCallLogged
-	last, now := logged.Load(), time.Now().Unix()
-	if held == nil || free == nil || now-last < 60 || !logged.CompareAndSwap(last, now) {
+	if held == nil || free == nil || !s.shared.heldCallLogged.due(time.Minute) {
 		return
 	}
 	s.shared.cfg.Logger.Warn("outbox: messages wait until another tenant or type is resumed, "+
