@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -111,14 +112,28 @@ func (b *batch) search(names []string, rows []int) clause.Expr {
 	}
 	e := clause.Expr{SQL: "CASE"}
 	for _, row := range rows {
-		e.SQL += " WHEN VALUES(?)<=>?" + strings.Repeat(" AND VALUES(?)<=>?", len(names)-1) +
+		e.SQL += " WHEN ?" + strings.Repeat(" AND ?", len(names)-1) +
 			" THEN @outbox_row:=" + strconv.Itoa(row)
 		for i, name := range names {
-			e.Vars = append(e.Vars, clause.Column{Name: name}, inline(b.keys[row][i]))
+			e.Vars = append(e.Vars, inserts(name, b.keys[row][i]))
 		}
 	}
 	e.SQL += " END"
 	return e
+}
+
+// longNumber matches the integers that a floating-point number may not hold exactly.
+var longNumber = regexp.MustCompile(`^-?[1-9]\d{15,19}$`)
+
+// inserts returns the condition that the row of a conflict has a value in a column. MySQL compares
+// an integer column and a string as floating-point numbers, so a long one is compared as text.
+func inserts(column string, value any) clause.Expr {
+	vars := []any{clause.Column{Name: column}, inline(value)}
+	v, _ := driver.DefaultParameterConverter.ConvertValue(value)
+	if digits, ok := v.(string); ok && longNumber.MatchString(digits) {
+		return clause.Expr{SQL: "CONVERT(VALUES(?) USING utf8mb4)<=>?", Vars: vars}
+	}
+	return clause.Expr{SQL: "VALUES(?)<=>?", Vars: vars}
 }
 
 // inline returns an integer or a string as a literal, which does not count towards the parameters
