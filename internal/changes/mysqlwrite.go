@@ -106,7 +106,7 @@ func (s *statement) writeChecked() (sql.Result, error) {
 	}
 	var previous attempt
 	for n := range maxAttempts {
-		a, err := s.try(n > 0)
+		a, err := s.try(n > 0, previous)
 		if err != nil {
 			return nil, err
 		}
@@ -131,13 +131,16 @@ type attempt struct {
 	affected      int64
 }
 
-func (s *statement) try(retry bool) (a attempt, err error) {
+func (s *statement) try(retry bool, previous attempt) (a attempt, err error) {
 	read, q := s.selectKeys, s.stmt
 	if retry || s.hasSubquery() { // a view or a stored function may hide one
 		read = s.selectCurrentKeys
 	}
 	if a.keys, err = s.lock(read); err != nil {
 		return a, err
+	}
+	if previous.restricted && containsAll(a.keys, previous.keys) {
+		a.keys = previous.keys // they still match, and newer rows would need yet another attempt
 	}
 	if a.restricted = retry && s.groupable(); a.restricted {
 		if q, err = s.restricted(a.keys); err != nil {
@@ -155,6 +158,13 @@ func (s *statement) try(retry bool) (a attempt, err error) {
 	}
 	a.after, err = s.load(s.withKeys(a.keys))
 	return a, err
+}
+
+func containsAll(sorted, keys []string) bool {
+	return !slices.ContainsFunc(keys, func(key string) bool {
+		_, found := slices.BinarySearch(sorted, key)
+		return !found
+	})
 }
 
 // exact reports whether an attempt has written all of the locked rows and no others.
