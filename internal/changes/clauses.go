@@ -106,7 +106,8 @@ func (s *statement) source() any {
 
 var (
 	joins    = regexp.MustCompile(`(?i),|JOIN\b`)
-	keywords = regexp.MustCompile(`(?i)^(ON|USING|(STRAIGHT_)?JOIN|INNER|LEFT|RIGHT|CROSS|NATURAL)$`)
+	keywords = regexp.MustCompile(
+		`(?i)^(ON|USING|(STRAIGHT_)?JOIN|INNER|LEFT|RIGHT|CROSS|NATURAL|USE|FORCE|IGNORE)$`)
 )
 
 // tables returns the tables of the statement as SQL.
