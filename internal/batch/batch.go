@@ -156,7 +156,8 @@ func (s *search) send(part []int) {
 	s.fail(part, &f)
 }
 
-// divides reports whether parts of a failed call may be sent now, and may fare better.
+// divides reports whether parts of a failed call may be sent, and may fare better. It does not
+// require time for their calls, because parts that are not started stay apart; see TimedOut.
 func (s *search) divides(err error) bool {
 	f := policy.FailureOf(err)
 	if policy.Classify(err) == policy.Permanent {
@@ -164,7 +165,7 @@ func (s *search) divides(err error) bool {
 	}
 	_, said := policy.AsFailure(err)
 	unknown := f.OutcomeUnknown || s.AtMostOnce && !said
-	return s.failing && s.works() && !s.outOfTime() && !limited(err) && !f.Unattempted &&
+	return s.failing && s.works() && s.ctx.Err() == nil && !limited(err) && !f.Unattempted &&
 		(!unknown || s.resend)
 }
 
