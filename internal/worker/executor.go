@@ -39,8 +39,7 @@ func (e *executor) report(ctx context.Context, o outcome, v Verdict, took time.D
 		text := "outbox: the provider refused the account; the topic's messages are waiting"
 		switch {
 		case v.inStreak:
-			text = "outbox: many messages rejected for the same reason; check the account and " +
-				"sender"
+			text = "outbox: many messages rejected in a row; check the account and sender"
 		case v.Category == policy.CategoryCredentials: // nobody may have been asked
 			text = "outbox: credentials are missing or invalid; the topic's messages are waiting"
 		}
