@@ -111,8 +111,8 @@ func SettleAtMostOnce(err error, attempt, maxAttempts int, b Backoff, random flo
 }
 
 // SettleProbe applies settle, which is [Settle] or [SettleAtMostOnce], to the probe after a hold.
-// If the provider is still failing, the attempt is not counted, so an outage of any length never
-// exhausts a message's attempts.
+// If the provider is still failing, the attempt is not counted, so failed probes never exhaust a
+// message's attempts.
 func SettleProbe(
 	settle func(error, int, int, Backoff, float64) Outcome,
 	err error, attempt, maxAttempts int, b Backoff, random float64,
