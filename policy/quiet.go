@@ -17,8 +17,10 @@ func QuietUntil(now time.Time, from, to time.Duration) time.Time {
 	end := now
 	for quiet(timeOfDay(end), from, to) {
 		_, change := end.ZoneBounds()
+		// On the last day of a leap year, ZoneBounds can return a time that has already passed.
+		upcoming := change.After(end)
 		end = end.Add((to - timeOfDay(end) + day) % day)
-		if !change.IsZero() && change.Before(end) || change.Equal(end) {
+		if upcoming && change.Before(end) {
 			end = change // the clocks change first, so look at them again
 		}
 	}

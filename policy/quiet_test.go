@@ -99,3 +99,13 @@ func TestQuietUntilAgreesWithTheClock(t *testing.T) {
 		}
 	}
 }
+
+// 2040 is beyond the listed transitions of every zone database. With Go's own, so is 2028.
+func TestQuietHoursEndOnTheLastDayOfALeapYear(t *testing.T) {
+	zone, err := time.LoadLocation("Europe/Berlin")
+	require.NoError(t, err)
+	for _, date := range []int{30, 31} {
+		now := time.Date(2040, 12, date, 23, 0, 0, 0, zone)
+		require.Equal(t, now.Add(9*time.Hour), QuietUntil(now, 22*time.Hour, 8*time.Hour))
+	}
+}
