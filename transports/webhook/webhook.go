@@ -180,8 +180,9 @@ type Config struct {
 	// [DefaultPermanentStatuses] is used. 410 is always permanent, even if the slice is empty.
 	PermanentStatuses []int
 	// OnGone, if set, is called when an endpoint returns 410 to ask the sender to stop. The
-	// application should disable the endpoint. The message is rejected whatever OnGone does. A
-	// panic is recovered and stored in the failure's Err.
+	// application should disable the endpoint. The failure is permanent whatever OnGone does, but
+	// the processor retries it during a streak of [policy.Refusals], so OnGone can be called again
+	// for the same message. A panic is recovered and stored in the failure's Err.
 	OnGone func(ctx context.Context, d outbox.Delivery)
 	// MaxRetryAfter is the longest delay that a response can request. Zero means 1 h.
 	MaxRetryAfter time.Duration
