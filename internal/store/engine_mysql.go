@@ -118,7 +118,7 @@ func (m mysql) takeTokens(
 		granted = nil
 		for _, w := range wanted {
 			args := []any{
-				topic, w.Tenant, rate.Burst, rate.PerSecond, w.Count, Thousandths(rate.PerSecond),
+				topic, w.Tenant, rate.Burst, rate.PerSecond, w.Count, topicRate(rate, wanted),
 			}
 			for _, statement := range parts[:2] {
 				if err := execute(tx, statement, args...).Error; err != nil {

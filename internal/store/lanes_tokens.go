@@ -39,12 +39,21 @@ func (q *Queue) TakeTokens(
 	return granted, err
 }
 
+// topicRate returns the rate to store with the wanted buckets, which Stats reports as the topic's.
+// It is zero for an operator's rate: one that applies to tenants but is not PerTenant.
+func topicRate(rate policy.Rate, wanted []Tokens) int64 {
+	if !rate.PerTenant && len(wanted) > 0 && wanted[0].Tenant != "" {
+		return 0
+	}
+	return Thousandths(rate.PerSecond)
+}
+
 // tidyEvery is how many calls of TakeTokens for tenants pass between two of tidyBuckets.
 const tidyEvery = 16
 
 // tidyBuckets deletes the buckets of tenants that are full again. A tenant without a row has a full
 // bucket. Each query for topics with work reads all lanes, and there can be a hundred thousand
-// tenants.
+// tenants. Buckets with an operator's rate stay, because they may take longer to fill.
 func (s *Store) tidyBuckets(db *gorm.DB, topic string, rate policy.Rate) error {
 	fill := time.Duration(float64(rate.Burst) / rate.PerSecond * float64(time.Second))
 	return db.Exec(s.sql[tidyBucketsSQL], topic, -(fill + clockSlack).Microseconds()).Error

@@ -816,7 +816,7 @@ DELETE FROM `outbox_lanes` WHERE ((paused_until IS NULL OR paused_until <= UTC_T
 	AND (refilled_at IS NULL OR refilled_at < (UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND));
 
 -- name: tidyBuckets
-DELETE FROM `outbox_lanes` WHERE topic = ? AND tenant_id <> '' AND refilled_at < (UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND) AND (paused_until IS NULL OR paused_until <= UTC_TIMESTAMP(6)) AND reason = '' AND failures = 0;
+DELETE FROM `outbox_lanes` WHERE topic = ? AND tenant_id <> '' AND rate > 0 AND refilled_at < (UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND) AND (paused_until IS NULL OR paused_until <= UTC_TIMESTAMP(6)) AND reason = '' AND failures = 0;
 
 -- name: takeTokens
 INSERT INTO `outbox_lanes` (topic, tenant_id, note, reason, failures, opened, fence, updated_at, refilled_at, granted, tokens, rate)

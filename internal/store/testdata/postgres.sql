@@ -1356,7 +1356,7 @@ DELETE FROM "outbox_lanes" WHERE ((paused_until IS NULL OR paused_until <= state
 	AND (refilled_at IS NULL OR refilled_at < (statement_timestamp() + (?) * interval '1 microsecond'));
 
 -- name: tidyBuckets
-DELETE FROM "outbox_lanes" WHERE topic = ? AND tenant_id <> '' AND refilled_at < (statement_timestamp() + (?) * interval '1 microsecond') AND (paused_until IS NULL OR paused_until <= statement_timestamp()) AND reason = '' AND failures = 0;
+DELETE FROM "outbox_lanes" WHERE topic = ? AND tenant_id <> '' AND rate > 0 AND refilled_at < (statement_timestamp() + (?) * interval '1 microsecond') AND (paused_until IS NULL OR paused_until <= statement_timestamp()) AND reason = '' AND failures = 0;
 
 -- name: takeTokens
 INSERT INTO "outbox_lanes" AS l (topic, tenant_id, note, reason, failures, opened, fence, updated_at, refilled_at,

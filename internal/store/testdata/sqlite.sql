@@ -1166,7 +1166,7 @@ DELETE FROM `outbox_lanes` WHERE ((paused_until IS NULL OR paused_until <= strft
 	AND (refilled_at IS NULL OR refilled_at < strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)));
 
 -- name: tidyBuckets
-DELETE FROM `outbox_lanes` WHERE topic = ? AND tenant_id <> '' AND refilled_at < strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) AND (paused_until IS NULL OR paused_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND reason = '' AND failures = 0;
+DELETE FROM `outbox_lanes` WHERE topic = ? AND tenant_id <> '' AND rate > 0 AND refilled_at < strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6)) AND (paused_until IS NULL OR paused_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND reason = '' AND failures = 0;
 
 -- name: takeTokens
 INSERT INTO `outbox_lanes` AS l (topic, tenant_id, note, reason, failures, opened, fence, updated_at, refilled_at,
