@@ -3,7 +3,10 @@ package outbox
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
+	"sync/atomic"
 
+	"github.com/gorm-outbox/outbox/internal/envelope"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -40,8 +43,17 @@ func Decode[T any](d Delivery) (T, error) {
 
 // Handle returns a [Transport] that decodes the payload into a T and calls handler, for example to
 // handle domain events. A message that cannot be decoded is rejected without calling handler.
+//
+// It does not unwrap the envelopes of package wire. If T misses the payload of the first one that
+// it receives, it logs a warning to [slog.Default].
 func Handle[T any](handler func(ctx context.Context, v T, d Delivery) error) Transport {
+	var checked atomic.Bool
 	return TransportFunc(func(ctx context.Context, d Delivery) (string, error) {
+		member, wrapped := envelope.Wrapped(d.Payload)
+		if wrapped && !checked.Swap(true) && envelope.MeantFor[T](d.Payload, member) {
+			slog.Warn("outbox: a handler misses the payload, which is inside an envelope; publish "+
+				"with the default Format, or decode the envelope", "topic", d.Topic, "type", d.Type)
+		}
 		v, err := Decode[T](d)
 		if err != nil {
 			return "", err
