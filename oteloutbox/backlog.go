@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/dbconn"
 	"github.com/gorm-outbox/outbox/internal/health"
 	"github.com/gorm-outbox/outbox/policy"
 	"go.opentelemetry.io/otel"
@@ -31,7 +32,7 @@ const queryTimeout = 5 * time.Second
 //
 // The values come from [outbox.Backlog], which is called at collection time, at most once per
 // Interval, and scans the dead messages. While the database is unavailable, outbox.backlog.up is 0
-// and the other metrics are absent.
+// and the other metrics are absent. Once db's connection pool is closed, all are absent.
 func (t *Telemetry) Backlog(db *gorm.DB) error {
 	if db == nil || db.Config == nil {
 		return fmt.Errorf("oteloutbox: %w: the handle is nil", outbox.ErrNotInstalled)
@@ -181,6 +182,9 @@ func (b *backlog) query(ctx context.Context) snapshot {
 		var outages map[string]bool
 		if err == nil {
 			outages, err = health.Outages(b.db.WithContext(ctx), p, stats)
+		}
+		if err != nil && dbconn.PoolClosed(err) {
+			continue // not an outage: a Fleet closes a database that is no longer listed
 		}
 		now.up[table] = err == nil
 		if err != nil {

@@ -150,6 +150,17 @@ func TestBacklogNeedsItsInstrument(t *testing.T) {
 	require.ErrorIs(t, err, outbox.ErrInvalid)
 }
 
+// A Fleet closes the pool of a database that is no longer listed, which must not raise OutboxBlind.
+func TestBacklogOfAClosedPoolIsNotReported(t *testing.T) {
+	tel := newTelemetry(t, oteloutbox.Options{})
+	db := tel.install(t)
+	require.NoError(t, tel.Backlog(db))
+	pool, err := db.DB()
+	require.NoError(t, err)
+	require.NoError(t, pool.Close())
+	require.Empty(t, tel.collect(t)["outbox.backlog.up"])
+}
+
 func TestMetricsAndSpansNameTheDatabase(t *testing.T) {
 	tel := newTelemetry(t, oteloutbox.Options{Database: "shop:-80"})
 	db := tel.install(t)
