@@ -90,8 +90,8 @@ var reported = map[string]outbox.ReportStatus{
 	"failed":    outbox.ReportFailed,
 }
 
-// ours matches an outbox.Delivery.Reference.
-var ours = regexp.MustCompile(`^[0-9]{1,19}-[0-9a-f-]{36}$`)
+// ours matches an outbox.Delivery.Reference. A message ID that SQL generated may have no hyphens.
+var ours = regexp.MustCompile(`^[0-9]{1,19}-[0-9a-f-]{32,36}$`)
 
 // lastSecond is the end of the year 9999, the latest time in databases and JSON.
 const lastSecond = 253402300799
