@@ -169,6 +169,9 @@ func (r roles) replaceAndCancel(t *testing.T) {
 	inTransaction(t, r.app, func(tx *gorm.DB) {
 		require.EqualValues(t, 1, mustCount(t)(outbox.Cancel(tx, outbox.Filter{IdempotencyKey: "latest"})))
 	})
+	rig.Enqueue(t, r.app, update)
+	latest := outbox.CancelOptions{Filter: outbox.Filter{IdempotencyKey: "latest"}}
+	require.EqualValues(t, 1, mustCount(t)(outbox.CancelAll(r.app, latest)))
 }
 
 // sendSMSInstead writes what the example of docs/dead-letters.md does.
