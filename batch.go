@@ -121,7 +121,7 @@ func (b *batched) SendBatch(ctx context.Context, ds []Delivery) (results []Batch
 	send := func(ctx context.Context, claims []*store.Claim) ([]batch.Result, error) {
 		part := make([]Delivery, len(claims))
 		for i, c := range claims {
-			part[i] = ds[c.ID]
+			part[i] = ds[c.ID].clone()
 		}
 		return b.call(ctx, part)
 	}
@@ -176,7 +176,7 @@ func (t TopicConfig) batch(fair bool) worker.Batch {
 func (p *Processor) sendBatch(ctx context.Context, claims []*store.Claim) ([]batch.Result, error) {
 	ds := make([]Delivery, len(claims))
 	for i, c := range claims {
-		ds[i] = p.delivery(c)
+		ds[i] = deliveryOf(c).clone() // if the call is split, the claim is sent again
 	}
 	return p.transport[claims[0].Topic].(*batched).call(ctx, ds)
 }
