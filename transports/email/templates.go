@@ -140,7 +140,8 @@ func load(files fs.FS) (sets map[string]*templateSet, problems []error) {
 		}
 		source, err := fs.ReadFile(files, name)
 		if err == nil {
-			err = add(sets, name, string(source))
+			// Some editors begin a file with a byte order mark.
+			err = add(sets, name, strings.TrimPrefix(string(source), "\ufeff"))
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", name, err))

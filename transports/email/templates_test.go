@@ -159,3 +159,13 @@ func TestTemplatesAreCheckedAtStart(t *testing.T) {
 	_, err := email.Templates(nil)
 	require.ErrorIs(t, err, outbox.ErrInvalid)
 }
+
+func TestTemplatesIgnoreAByteOrderMark(t *testing.T) {
+	m, err := render(t, folder(
+		"a.subject.txt", "\ufeffHi\r\n", "a.txt", "\ufeffHello", "a.attachments.txt", "\ufeffa.pdf\r\n",
+	), "a", `{}`)
+	require.NoError(t, err)
+	require.Equal(t, email.Message{
+		Subject: "Hi", Text: "Hello", Attachments: []email.Attachment{{Ref: "a.pdf"}},
+	}, m)
+}
