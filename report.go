@@ -62,7 +62,8 @@ type DeliveryReport struct {
 // If the report says that the message did not arrive, RecordReport calls the topic's
 // [Plugin].Undelivered function. If that fails, roll back tx and have the provider repeat the
 // report. The error wraps the function's, except that it never matches [ErrInvalid], which is for
-// reports that are not worth repeating.
+// reports that are not worth repeating. With such a function, the first of these reports that
+// matches no record logs a warning too.
 //
 // Use Reference if the provider supports it: a report can arrive before the worker has stored the
 // provider's ID, in which case ExternalID matches no record. RecordReport returns
@@ -121,6 +122,12 @@ func (in *installation) recordReport(tx *gorm.DB, r DeliveryReport) (found bool,
 func (in *installation) handleUndelivered(tx *gorm.DB, report store.Report, ids []int64) error {
 	if len(in.plugin.Undelivered) == 0 {
 		return nil
+	}
+	if len(ids) == 0 {
+		in.warnOfNoRecord.Do(func() {
+			slog.Warn("outbox: a failure report matches no record, so Undelivered was not called; "+
+				"with several databases, each must get its own reports", "table", in.plugin.Table)
+		})
 	}
 	topics := slices.Sorted(maps.Keys(in.plugin.Undelivered))
 	for _, id := range ids {
