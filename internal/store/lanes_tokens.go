@@ -62,9 +62,9 @@ func (s *Store) tidyBuckets(db *gorm.DB, topic string, rate policy.Rate) error {
 // Thousandths returns a rate in thousandths of a message per second, which is its smallest value.
 func Thousandths(perSecond float64) int64 { return int64(math.Round(perSecond * 1000)) }
 
-// ReturnTokens returns tokens of a topic that no message needed.
-func (q *Queue) ReturnTokens(ctx context.Context, topic string, count int) error {
-	return q.session(ctx).Exec(q.sql[returnTokensSQL], count, topic).Error
+// ReturnTokens returns tokens of a topic or tenant that no message needed.
+func (q *Queue) ReturnTokens(ctx context.Context, id LaneID, count int) error {
+	return q.session(ctx).Exec(q.sql[returnTokensSQL], count, id.Topic, id.Tenant).Error
 }
 
 // RecentRate returns the rate of a whole topic in messages per second, or zero if no processor has

@@ -35,13 +35,18 @@ func TestProcessAllWaitsForTheNextTokenOfALargeBurst(t *testing.T) {
 }
 
 func TestAShutdownWastesNoQuota(t *testing.T) {
-	inVirtualTime(t, 25, func(t *testing.T, r *rig.Rig) {
-		quota := policy.Rate{PerSecond: 0.001, Burst: 20}
-		ctx, stop := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		defer stop()
-		first := ratedProcessor(r, quota).ProcessAll(ctx)
-		require.Greater(t, first.Claimed, first.Sent)
-		second := ratedProcessor(r, quota).ProcessAll(t.Context())
-		require.Equal(t, quota.Burst, first.Sent+second.Sent)
-	})
+	for name, perTenant := range map[string]bool{"topic": false, "tenant": true} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, 25, func(t *testing.T, r *rig.Rig) {
+				r.Exec("UPDATE outbox SET tenant_id = 'north'")
+				quota := policy.Rate{PerSecond: 0.001, Burst: 20, PerTenant: perTenant}
+				ctx, stop := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				defer stop()
+				first := ratedProcessor(r, quota).ProcessAll(ctx)
+				require.Greater(t, first.Claimed, first.Sent)
+				second := ratedProcessor(r, quota).ProcessAll(t.Context())
+				require.Equal(t, quota.Burst, first.Sent+second.Sent)
+			})
+		})
+	}
 }

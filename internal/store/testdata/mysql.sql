@@ -836,7 +836,7 @@ SELECT granted, tokens FROM `outbox_lanes` WHERE topic = ?1 AND tenant_id = ?2;
 WITH r AS (SELECT topic, rate FROM `outbox_lanes` WHERE rate > 0) SELECT topic, max(rate) FROM r GROUP BY topic;
 
 -- name: returnTokens
-UPDATE `outbox_lanes` SET tokens = tokens + ? * 1000000 WHERE topic = ? AND tenant_id = '' AND refilled_at IS NOT NULL;
+UPDATE `outbox_lanes` SET tokens = tokens + ? * 1000000 WHERE topic = ? AND tenant_id = ? AND refilled_at IS NOT NULL;
 
 -- name: deferTenants
 SELECT r.id FROM (

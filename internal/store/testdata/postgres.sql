@@ -1383,7 +1383,7 @@ RETURNING tenant_id, granted, tokens;
 WITH r AS (SELECT topic, rate FROM "outbox_lanes" WHERE rate > 0) SELECT topic, max(rate) FROM r GROUP BY topic;
 
 -- name: returnTokens
-UPDATE "outbox_lanes" SET tokens = tokens + ? * 1000000 WHERE topic = ? AND tenant_id = '' AND refilled_at IS NOT NULL;
+UPDATE "outbox_lanes" SET tokens = tokens + ? * 1000000 WHERE topic = ? AND tenant_id = ? AND refilled_at IS NOT NULL;
 
 -- name: deferTenants
 UPDATE "outbox" AS r SET due_before_hold = held.since, due_at = held.until
