@@ -23,6 +23,8 @@ import (
 type sent struct {
 	sql  string
 	args []string
+
+	unprepared bool // the server refused to prepare it, so its arguments are unknown
 }
 
 // spy is a connector that sees every statement below GORM and the plugin.
@@ -72,13 +74,12 @@ func (s *spy) watch(before func(n int, next sent), run func()) (all []sent) {
 	return all
 }
 
-func (s *spy) see(query string, args []driver.NamedValue) {
+func (s *spy) see(next sent, args []driver.NamedValue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.before == nil {
 		return
 	}
-	next := sent{sql: query}
 	for _, arg := range args {
 		value, _ := driver.DefaultParameterConverter.ConvertValue(arg.Value) // follows pointers
 		next.args = append(next.args, fmt.Sprint(value))
@@ -125,7 +126,7 @@ func (c spiedConn) ExecContext(ctx context.Context, q string, args []driver.Name
 	if c.prepares(args) {
 		return nil, driver.ErrSkip
 	}
-	c.spy.see(q, args)
+	c.spy.see(sent{sql: q}, args)
 	return c.fullConn.ExecContext(ctx, q, args)
 }
 
@@ -133,12 +134,15 @@ func (c spiedConn) QueryContext(ctx context.Context, q string, args []driver.Nam
 	if c.prepares(args) {
 		return nil, driver.ErrSkip
 	}
-	c.spy.see(q, args)
+	c.spy.see(sent{sql: q}, args)
 	return c.fullConn.QueryContext(ctx, q, args)
 }
 
 func (c spiedConn) PrepareContext(ctx context.Context, q string) (driver.Stmt, error) {
 	stmt, err := c.fullConn.PrepareContext(ctx, q)
+	if err != nil {
+		c.spy.see(sent{sql: q, unprepared: true}, nil)
+	}
 	return spiedStmt{stmt, c.spy, q}, err
 }
 
@@ -149,12 +153,12 @@ type spiedStmt struct {
 }
 
 func (s spiedStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	s.spy.see(s.sql, args)
+	s.spy.see(sent{sql: s.sql}, args)
 	return s.Stmt.(driver.StmtExecContext).ExecContext(ctx, args)
 }
 
 func (s spiedStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	s.spy.see(s.sql, args)
+	s.spy.see(sent{sql: s.sql}, args)
 	return s.Stmt.(driver.StmtQueryContext).QueryContext(ctx, args)
 }
 
@@ -181,7 +185,8 @@ func requireWholeConditions(t *testing.T, name string, plain, declared []sent) {
 
 func keepsCondition(want, got sent) bool {
 	head, condition, conditional := strings.Cut(want.sql, " WHERE ")
-	if strings.Fields(head)[0] != strings.Fields(got.sql)[0] || !slices.Equal(want.args, got.args) {
+	sameArgs := want.unprepared || slices.Equal(want.args, got.args)
+	if strings.Fields(head)[0] != strings.Fields(got.sql)[0] || !sameArgs {
 		return false
 	}
 	if !conditional {
