@@ -43,6 +43,7 @@ func TestARefusedCopyIsLeftOut(t *testing.T) {
 		"550 5.1.1 no such user": true, "452 4.2.2 mailbox full": true, "421 closing": false,
 		"450 4.1.2 Domain not found": true, "450 4.1.1 unverified address": true,
 		"451 4.3.0 lookup failure": false, "450 4.7.1 quota exceeded": false, "550 5.4.5 daily limit": false,
+		"452 Mailbox is full": true, "451 Mailbox quota exceeded": true, "450 Mailbox busy": false,
 	} {
 		port := startScript(t, func(s script) {
 			s.say("220 mail.example")

@@ -91,7 +91,7 @@ func (r reply) leavesOut() bool {
 		return false
 	}
 	lasting := []string{"4.1.1", "4.1.2", "4.2.1", "4.2.2"}
-	return r.code/100 != 4 || slices.Contains(lasting, r.status)
+	return r.code/100 != 4 || slices.Contains(lasting, r.status) || fullText.MatchString(r.text)
 }
 
 // failure classifies the reply. Limits and faults of the account come first. A message is rejected
@@ -149,6 +149,7 @@ var (
 	noUserText = regexp.MustCompile(`(?i)\b(no such|unknown|invalid) (user|mailbox|recipient)\b` +
 		`|\b(user|mailbox|recipient)\b.{0,20}\b(unknown|unavailable|not found|not exist)\b` +
 		`|\bno (user|mailbox) found\b|\bunroute?able address\b`)
+	fullText = regexp.MustCompile(`(?i)\bmailbox\b.{0,20}\b(full|quota)\b`)
 	sizeText = regexp.MustCompile(`(?i)\btoo (large|big)\b|\bsize\b.{0,20}\b(limit|exceed)`)
 )
 
