@@ -134,7 +134,8 @@ func (d draw) rejected() condition {
 	return pick(d,
 		where("code = 0"), where("code = 5"), where("code = 6"), where("id = ?", "1abc"),
 		where("stock > ? AND code = 5", d.IntN(3)), where("6 / stock > 2"), where("DATE(code) IS NULL"),
-		where("id IN (SELECT item_id FROM sales WHERE note = 5)"),
+		// No note matches. Some plans stop at a match, before the value that causes the error.
+		where("id IN (SELECT item_id FROM sales WHERE note = 6)"),
 		where("EXISTS (SELECT 1 FROM sales WHERE sales.item_id = items.id AND note = 0)"),
 		where("id = (SELECT item_id FROM sales WHERE note = '5')"),
 		where("stock = (SELECT MAX(stock) FROM items)"),
