@@ -108,7 +108,7 @@ func (b *broker) start() error {
 	}
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(5 * time.Minute); time.Now().Before(end); <-tick.C {
 		if conn, err := client.Dial(b.url(b.addr())); err == nil {
 			return conn.Close()
 		}
