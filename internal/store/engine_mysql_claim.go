@@ -112,16 +112,19 @@ FROM {table} FORCE INDEX (PRIMARY)
 WHERE id IN @ids{before until} AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= {now})
 @locking`
 
-// mysqlLease leases locked records. If the lease of another worker had expired, the history gets an
-// entry for that worker; see mysqlRecord.
-const mysqlLease = `
-UPDATE {table} FORCE INDEX (PRIMARY) SET
+// mysqlExpiredLease records the attempt of a worker whose lease has expired; see mysqlRecord. It
+// must come before any assignment to the columns that it reads.
+const mysqlExpiredLease = `
 	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
 		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
 		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
 		'$', JSON_OBJECT('at', concat(replace({now}, ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
 		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,`
+
+// mysqlLease leases locked records.
+const mysqlLease = `
+UPDATE {table} FORCE INDEX (PRIMARY) SET` + mysqlExpiredLease + `
 	status = 'processing',
 	lease_token = @token,
 	lease_owner = @owner,
@@ -133,13 +136,7 @@ WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND (leased_until IS NU
 
 // mysqlClose closes locked records that have expired or have no attempts left.
 const mysqlClose = `
-UPDATE {table} FORCE INDEX (PRIMARY) SET
-	history = CASE WHEN status <> 'processing' THEN history ELSE JSON_ARRAY_APPEND(
-		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END,
-		'$', JSON_OBJECT('at', concat(replace({now}, ' ', 'T'), 'Z'), 'attempt', attempts, 'status', status,
-		'category', 'lease_expired', 'code', 'lease_expired', 'owner', lease_owner)) COLLATE utf8mb4_bin END,
-	unknown_since = CASE WHEN status = 'processing' THEN coalesce(unknown_since, updated_at) ELSE unknown_since END,
+UPDATE {table} FORCE INDEX (PRIMARY) SET` + mysqlExpiredLease + `
 	blocks_key = CASE WHEN {late} THEN NULL WHEN @blocks THEN true END,
 	last_error_text = CASE WHEN {late} THEN last_error_text END,
 	last_error_category = CASE WHEN {late} THEN last_error_category
