@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,6 +22,8 @@ var (
 	publication    = regexp.MustCompile(`CREATE PUBLICATION (\w+) .*;`)
 	heartbeatQuery = regexp.MustCompile(`heartbeat\.action\.query=(.+)`)
 	retainedWAL    = regexp.MustCompile(`SELECT pg_current_wal_lsn.*;`)
+	includedTables = regexp.MustCompile(`table\.include\.list=(.+)`)
+	gapScript      = regexp.MustCompile(`(?s)CREATE TABLE outbox_gap.*?ORDER BY id`)
 	// routedColumn matches the settings of the router that name a column.
 	routedColumn = regexp.MustCompile(`(?:route\.by\.field|table\.field\.event\.\w+)=(\w+)|(\w+):header:`)
 )
@@ -141,25 +144,46 @@ func testHeartbeat(t *testing.T, db *gorm.DB, guide string) {
 }
 
 func testLostSlot(t *testing.T, db *gorm.DB, guide string) {
-	enqueue := func(kind string) { rig.Enqueue(t, db, outbox.Message{Topic: "orders", Type: kind}) }
-	enqueue("read")
+	ids := map[string]string{}
+	enqueue := func(m outbox.Message) {
+		m.Topic = "orders"
+		ids[m.Type] = rig.Enqueue(t, db, m)[0].MessageID
+	}
+	now := func() string { return rig.Scalar[string](t, db, "SELECT quote_literal(now())") }
+	enqueue(outbox.Message{Type: "read"})
 	require.Equal(t, []string{"read"}, publishedTypes(t, db, guide))
-	gapStart := rig.Scalar[time.Time](t, db, "SELECT now()")
-	enqueue("unread")
+	gapStart := now()
+	enqueue(outbox.Message{Type: "unread"})
 	rig.Exec(t, db, dropSlot)
-	enqueue("without a slot")
+	enqueue(outbox.Message{Type: "sent"})
+	enqueue(outbox.Message{Type: "scheduled", OrderingKey: "order:7", Delay: time.Hour})
+	enqueue(outbox.Message{Type: "waiting", OrderingKey: "order:7"})
+	enqueue(outbox.Message{Type: "expired"})
+	rig.Exec(t, db, "UPDATE outbox SET expires_at = now() WHERE type = 'expired'")
+	enqueue(outbox.Message{Type: "erased"})
 	rig.Exec(t, db, createSlot)
-	gapEnd := rig.Scalar[time.Time](t, db, "SELECT now()")
-	enqueue("later")
-	require.Equal(t, 4, acceptAll(t, db))
+	gapEnd := now()
+	enqueue(outbox.Message{Type: "later"})
+	require.Equal(t, 5, acceptAll(t, db))
+	_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{MessageID: ids["erased"]}})
+	require.NoError(t, err)
 	require.Equal(t, []string{"later"}, publishedTypes(t, db, guide))
 
-	resent, err := outbox.SendAgain(db, outbox.RedriveOptions{
-		Filter: outbox.Filter{Topic: "orders", EnqueuedFrom: gapStart, EnqueuedTo: gapEnd},
-	})
-	require.NoError(t, err)
-	require.EqualValues(t, 2, resent)
-	require.Equal(t, []string{"unread", "without a slot"}, publishedTypes(t, db, guide))
+	variables := strings.NewReplacer(":'gap_start'", gapStart, ":'gap_end'", gapEnd)
+	for statement := range strings.SplitSeq(variables.Replace(gapScript.FindString(guide)), ";") {
+		rig.Exec(t, db, statement)
+	}
+	rows, _ := published(t, db, guide)
+	var types []string
+	for _, row := range rows {
+		require.Equal(t, ids[row["type"]], row["message_id"])
+		types = append(types, row["type"])
+	}
+	require.Equal(t, []string{"unread", "sent", "scheduled", "waiting", "expired"}, types)
+
+	rig.Exec(t, db, "DROP TABLE outbox_gap")
+	enqueue(outbox.Message{Type: "afterwards"})
+	require.Equal(t, []string{"afterwards"}, publishedTypes(t, db, guide))
 }
 
 func publishedTypes(t *testing.T, db *gorm.DB, guide string) (types []string) {
@@ -190,7 +214,7 @@ func published(t *testing.T, db *gorm.DB, guide string) (rows []map[string]strin
 		}
 		switch kind := change.Data[0]; kind {
 		case 'R': // the table's ID, schema, name, replica identity and columns
-			require.Equal(t, "public.outbox", name(4)+"."+name(0))
+			require.Contains(t, strings.Split(includedTables.FindStringSubmatch(guide)[1], ","), name(4)+"."+name(0))
 			columns = make([]string, binary.BigEndian.Uint16(in.Next(3)[1:]))
 			for i := range columns {
 				columns[i] = name(1)
