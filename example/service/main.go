@@ -9,6 +9,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -98,12 +99,12 @@ func job(ctx context.Context) error {
 	defer cancel()
 	summary := processor.ProcessAll(delivering)
 	slog.Info("delivered", "summary", summary)
-	if summary.Errors+summary.Lost+summary.DeadLetterErrors > 0 {
-		return fmt.Errorf("delivering: %s", summary)
-	}
 	deleting, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	_, err = outbox.ApplyRetention(deleting, db, retention)
+	if summary.Errors+summary.Lost+summary.DeadLetterErrors > 0 {
+		return errors.Join(fmt.Errorf("delivering: %s", summary), err)
+	}
 	return err
 }
 

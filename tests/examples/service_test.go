@@ -194,7 +194,12 @@ func TestTheJobAndItsExitCode(t *testing.T) {
 	// A DeadLetter function that fails, and then works.
 	web.order("south", 3, closedMailbox)
 	rig.Exec(t, s.db, "REVOKE UPDATE ON orders FROM shop")
+	rig.Exec(t, s.db, `INSERT INTO outbox (tenant_id, topic, type, recipient, payload, message_id,
+			status, attempts, max_attempts, due_at, created_at, updated_at, sent_at)
+		SELECT '', 'email', '', '', '{}', gen_random_uuid(), 'sent', 1, 1, old, old, old, old
+		FROM (SELECT now() - interval '31 days' AS old) AS times`)
 	require.Contains(t, job(1), `"dead_letter_errors":1`)
+	require.Zero(t, s.count("outbox WHERE status = 'sent'"), "a failed job applies the retention too")
 	rig.Exec(t, s.db, "GRANT UPDATE ON orders TO shop")
 	rig.Exec(t, s.db, "UPDATE outbox SET dead_retry_at = now() WHERE dead_retry_at IS NOT NULL")
 	job(0)
