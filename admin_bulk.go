@@ -300,7 +300,7 @@ func (in *installation) sentSelection(db *gorm.DB, o RedriveOptions) (store.Filt
 		var shared bool // by messages that may be for different people
 		if shared, err = in.several(db, selection); shared {
 			err = check.Invalid("send again: several messages have this MessageID; " +
-				"with NewRecipient, also filter by IDs or by Recipient")
+				"to change the recipient, select one by its record ID")
 		}
 	}
 	return selection, err

@@ -97,7 +97,7 @@ func printedConfig(whatsApp, sms outbox.Transport) outbox.ProcessorConfig {
 
 func updatePrice(tx *gorm.DB, price int) error {
 	_, err := outbox.Enqueue(tx, outbox.Message{
-		Topic: "prices", OrderingKey: "product:7", Replace: true, Payload: price,
+		Topic: "prices", Type: "price.changed", OrderingKey: "product:7", Replace: true, Payload: price,
 	})
 	return err
 }
