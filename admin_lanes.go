@@ -174,8 +174,11 @@ type TenantRate struct {
 // SetRate limits how fast one tenant's deliveries on a topic start across all processes, for
 // example when the tenant is flooding the topic. The limit applies from the next claim until
 // SetRate is called with a PerSecond of zero. It overrides a per-tenant [policy.Rate] and applies
-// in addition to a topic-wide one. SetRate scans the topic's unfinished records for those that
-// wait for the tenant's turn.
+// in addition to a topic-wide one.
+//
+// SetRate scans the topic's unfinished records, and makes those due that wait for the tenant's
+// turn. Unless db is a transaction, it also waits up to three seconds for the tenant's claimed
+// messages, which a processor may be about to postpone under the previous rate.
 func SetRate(db *gorm.DB, r TenantRate) error { return Plugin{}.SetRate(db, r) }
 
 // SetRate is like the package-level [SetRate] but uses the plugin's table.

@@ -13,10 +13,7 @@ import (
 //   - The idempotency keys of routed copies begin with the key of their message.
 //   - A record that has taken over the key of a cancelled or expired one links to it by replaces.
 
-var (
-	anyRecord = condition{"id > 0", nil}
-	inFlight  = condition{"status = 'processing'", nil}
-)
+var anyRecord = condition{"id > 0", nil}
 
 // personal reports whether the filter names messages or a recipient, so that erasure follows links.
 func (f Filter) personal() bool { return f.few() || f.MessageID != "" || f.Recipient != "" }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/dbconn"
 	"github.com/gorm-outbox/outbox/internal/sleep"
 	"gorm.io/gorm"
 )
@@ -56,6 +57,40 @@ func (s *Store) restore(db *gorm.DB, id LaneID) error {
 			sleep.For(db.Statement.Context, maxRest)
 		}
 	}
+	return err
+}
+
+// claimedWait is how long restoreWithClaimed waits for workers. A record that stays claimed for
+// longer is usually being sent, or its worker has died.
+const claimedWait = 3 * time.Second
+
+// restoreWithClaimed is like restore, but also waits for the records that are claimed now. Their
+// workers may still defer them under a rate that no longer applies. It does not wait in a
+// transaction, where its locks would hold up those workers.
+func (s *Store) restoreWithClaimed(db *gorm.DB, id LaneID) error {
+	if dbconn.InTransaction(db.Statement.ConnPool) {
+		return s.restore(db, id)
+	}
+	claimed, err := s.waiting(db, id.filter(), inFlight)
+	if err != nil {
+		return err
+	}
+	if err := s.restore(db, id); err != nil || len(claimed) == 0 {
+		return err
+	}
+	deadline := time.Now().Add(claimedWait)
+	for part := range slices.Chunk(claimed, restoreChunk) {
+		for len(part) > 0 && time.Now().Before(deadline) {
+			sleep.For(db.Statement.Context, maxRest)
+			var left []int64
+			err := s.where(db, []condition{s.withIDs(part), inFlight}).Pluck("id", &left).Error
+			if err != nil {
+				return err
+			}
+			part = left
+		}
+	}
+	_, err = s.restoreFree(db, claimed)
 	return err
 }
 

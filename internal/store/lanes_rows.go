@@ -67,5 +67,5 @@ func (s *Store) SetRate(db *gorm.DB, id LaneID, rate int64, note string) error {
 	if err != nil {
 		return err
 	}
-	return s.restore(session(db), id)
+	return s.restoreWithClaimed(session(db), id)
 }

@@ -20,13 +20,23 @@ type cursor struct {
 	scanned time.Time     // time of the last claim from the oldest record
 	asked   time.Time     // time of the last query for the topic's work
 	ordered bool          // the topic has had records with ordering keys
-	skipped int           // records of the last claim, if none of them could be delivered
 	ahead   time.Duration // the database's clock minus that of this process
 	bloated bool          // claims never start at the oldest record; see lookback.go
 
 	scanning     bool // lookBack is running
 	pastFirst    bool // the tokens of the rate are for the older records that lookBack has found
 	orderedFirst bool // records without ordering keys had the last tokens of the rate
+
+	skippedUnordered, skippedOrdered int // see skipped
+}
+
+// skipped points to the number of records in the last claim from a source, if none of them could be
+// delivered. The two sources of a topic take turns, so they cannot share the number.
+func (c *cursor) skipped(from source) *int {
+	if from.ordered {
+		return &c.skippedOrdered
+	}
+	return &c.skippedUnordered
 }
 
 // cursors contains the cursors of a pipeline's topics. All goroutines of the claimer share it.

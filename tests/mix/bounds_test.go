@@ -107,6 +107,9 @@ func (r *run) allowance(m *message) time.Duration {
 	}
 	if m.backlog || sharesSenders && !m.first && d.queues != nil && d.queues(r.config) {
 		allowed += r.drain()
+		if d.comesBack && len(m.earlier) > 0 {
+			allowed += r.drain()
+		}
 		if r.WholeCalls {
 			allowed += 2 * r.backlogPass(1)
 		}

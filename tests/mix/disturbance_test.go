@@ -26,6 +26,9 @@ type disturbance struct {
 	// queues reports whether regular messages may have to wait for one pass over the backlog. Nil:
 	// they may not.
 	queues func(config) bool
+	// comesBack means that the backlog is postponed, not sent. It is due again within seconds, so a
+	// message that queues again behind an earlier one of its key may wait for a second pass.
+	comesBack bool
 	// lag is how long the backlog may stay where it is after the disturbance is removed.
 	lag time.Duration
 	// outage is for how many cooldowns it may open a breaker.
@@ -70,7 +73,7 @@ var disturbances = []disturbance{
 	{name: "flooding tenant", adjust: longFlood, begin: flood, queues: floodQueues},
 	{
 		name: "slowed tenant", adjust: oneTenant, focus: lowRate, begin: slowDown,
-		remove: func(r *run) { r.setRate(0) }, queues: slowClaims, lag: 5 * time.Second,
+		remove: func(r *run) { r.setRate(0) }, queues: slowClaims, comesBack: true, lag: 5 * time.Second,
 	},
 	{name: "throttled tenant", adjust: oneTenant, begin: refuse(errThrottled, every), queues: slowClaims, lag: 2 * retryAfter},
 	pause("paused tenant", outbox.Lane{Topic: topic, TenantID: backlogTenant}),

@@ -26,8 +26,9 @@ var (
 
 // regressionSeeds have found faults that the first seeds miss.
 var regressionSeeds = []uint64{
-	4170775, // the tokens of a rate refill while slow statements run, beside an idle topic
-	120,     // a late commit on a bloated table, while all senders are busy
+	4170775,  // the tokens of a rate refill while slow statements run, beside an idle topic
+	120,      // a late commit on a bloated table, while all senders are busy
+	12182728, // the keys of a slowed tenant come back faster than slow claims release them
 }
 
 // seeds returns the seeds to run. MIX_SEEDS selects one, as in "17", or a range, as in "0-499".
