@@ -49,7 +49,8 @@ check complete_workspace_sums
 check scripts/each.sh go vet ./...
 check scripts/each.sh go run "$staticcheck" ./...
 echo "== tests with build tags"
-tagged="-tags citus,cluster,vitess,screenshot ./tests/contract/citus ./tests/cluster ./tests/vitess ./tests/dashboard"
+tagged="-tags citus,cluster,linked,vitess,screenshot ./tests/contract/citus ./tests/contract/libsqlite"
+tagged="$tagged ./tests/cluster ./tests/vitess ./tests/dashboard"
 # shellcheck disable=SC2086 # one word per argument
 check go vet $tagged
 # shellcheck disable=SC2086

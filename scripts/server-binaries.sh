@@ -3,9 +3,9 @@
 # and prints the directory of its executables. It needs no root, installs no system package and
 # starts no service.
 #
-# Products: postgres, mysql, mariadb, rabbitmq, postfix, promtool, chromium. Without a version they
-# come from apt's packages for this system, or else from conda-forge. A version of postgres or mysql
-# comes from conda-forge, and mariadb 11.8 from Debian.
+# Products: postgres, mysql, mariadb, sqlite, rabbitmq, postfix, promtool, chromium. Without a version
+# they come from apt's packages for this system, or else from conda-forge. A version of postgres,
+# mysql or sqlite comes from conda-forge, and mariadb 11.8 from Debian.
 set -eu
 
 say() { echo "server-binaries: $*" >&2; }
@@ -80,6 +80,9 @@ postgres() {
 # Debian has no MySQL.
 mysql() { from_conda "mysql-server=${version:-8.4}"; }
 
+# The tests link against the library, which is beside bin.
+sqlite() { from_conda "sqlite${version:+=$version}"; }
+
 mariadb() {
 	if [ "$version" = 11.8 ]; then
 		debian_release trixie
@@ -152,7 +155,7 @@ chromium() {
 
 if [ ! -e "$home/complete" ]; then
 	case $product in
-	postgres | mysql | mariadb | rabbitmq | postfix | promtool | chromium) ;;
+	postgres | mysql | mariadb | sqlite | rabbitmq | postfix | promtool | chromium) ;;
 	*) die "unknown product $product" ;;
 	esac
 	say "unpacking $product${version:+ $version} into $home"

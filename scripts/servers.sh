@@ -7,7 +7,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 [ $# -gt 0 ] || set -- postgres-13 postgres-15 postgres-18 mysql-8.0.20 mysql-8.4 mysql-9.6 \
-	mariadb-10.11 mariadb-11.8 galera group-replication
+	mariadb-10.11 mariadb-11.8 sqlite-3.38 galera group-replication
 
 # Everything that the planner, the catalog or the dialect can change: the contract, every protocol,
 # claims and their plans, schema and migrations, isolation levels, failover.
@@ -27,7 +27,7 @@ on_postgres=$(for main in tests/*/main_test.go; do
 done)
 packages=$on_postgres
 for server; do
-	case $server in postgres-*) ;; *) packages="$on_postgres contract/mysql contract/mariadb mysql failover cluster" ;; esac
+	case $server in postgres-* | sqlite-*) ;; *) packages="$on_postgres contract/mysql contract/mariadb mysql failover cluster" ;; esac
 done
 for package in $packages; do
 	(cd tests && CGO_ENABLED=0 go test -vet=off -c -ldflags='-s -w' -tags cluster \
@@ -66,6 +66,12 @@ test_on() {
 	esac
 	if ! bin=$(scripts/server-binaries.sh "$product" "$version" 2>"$out/$1.why"); then
 		echo "NOT RUN: $(tail -n 1 "$out/$1.why")"
+		return
+	fi
+	if [ "$product" = sqlite ]; then
+		CGO_ENABLED=1 CGO_CFLAGS="-I$bin/../include" CGO_LDFLAGS="-L$bin/../lib -Wl,-rpath,$bin/../lib" \
+			OUTBOX_SQLITE_VERSION=$version go test -vet=off -v -count=1 -timeout "${TIMEOUT:-15m}" \
+			-tags libsqlite3,linked ./tests/contract/libsqlite || echo "FAILED: tests/contract/libsqlite"
 		return
 	fi
 	if [ "$product" = postgres ]; then

@@ -59,13 +59,15 @@ const sqliteLease = `
 	failing_since = CASE WHEN {live} THEN failing_since END,
 	updated_at = {now}`
 
-// sqliteClaimed is the {claimed} of every claim.
+// sqliteClaimed is the {claimed} of every claim. It uses typeof, also for keyForProvider, because
+// IS NULL is never true in the RETURNING clause of older versions, such as 3.38 and 3.40.
 const sqliteClaimed = `id, CASE WHEN status <> 'processing' THEN status END, CAST({tenant} AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), ` + keyForProvider + `, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END`
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END`
 
 // sqliteClaim claims the oldest due records.
 const sqliteClaim = `

@@ -115,11 +115,12 @@ WHERE id IN (
 	ORDER BY due_at, id LIMIT @limit
 )
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claim, at most once
 UPDATE `outbox` SET 
@@ -155,11 +156,12 @@ WHERE id IN (
 	ORDER BY due_at, id LIMIT @limit
 )
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claim, with a paused type
 UPDATE `outbox` SET 
@@ -197,11 +199,12 @@ WHERE id IN (
 	ORDER BY due_at, id LIMIT @limit
 )
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claim, until a time
 UPDATE `outbox` SET 
@@ -237,11 +240,12 @@ WHERE id IN (
 	ORDER BY due_at, id LIMIT @limit
 )
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimIDs
 UPDATE `outbox` SET 
@@ -268,11 +272,12 @@ UPDATE `outbox` SET
 WHERE id IN (SELECT value FROM json_each(@ids))
 	AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimIDs, at most once
 UPDATE `outbox` SET 
@@ -299,11 +304,12 @@ UPDATE `outbox` SET
 WHERE id IN (SELECT value FROM json_each(@ids))
 	AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimIDs, until a time
 UPDATE `outbox` SET 
@@ -330,11 +336,12 @@ UPDATE `outbox` SET
 WHERE id IN (SELECT value FROM json_each(@ids))
 	AND status IN ('pending', 'processing') AND (leased_until IS NULL OR leased_until <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) AND due_at < @until
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimOrdered
 WITH RECURSIVE keys(key, n) AS (
@@ -385,11 +392,12 @@ UPDATE `outbox` SET
 	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN @blocks THEN true END
 WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimOrdered, at most once
 WITH RECURSIVE keys(key, n) AS (
@@ -440,11 +448,12 @@ UPDATE `outbox` SET
 	blocks_key = CASE WHEN (status = 'pending' AND attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR (status = 'pending' AND expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN NULL WHEN @blocks THEN true END
 WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimOrdered, with a paused type
 WITH RECURSIVE keys(key, n) AS (
@@ -497,11 +506,12 @@ UPDATE `outbox` SET
 	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN @blocks THEN true END
 WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimOrdered, for some keys
 WITH RECURSIVE keys(key, n) AS (
@@ -552,11 +562,12 @@ UPDATE `outbox` SET
 	blocks_key = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL OR expires_at > strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'))) OR expires_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now') THEN NULL WHEN @blocks THEN true END
 WHERE id IN (SELECT id FROM runs WHERE due AND NOT busy AND pos <= @run ORDER BY key, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimFair
 WITH RECURSIVE tenants(tenant, n) AS (
@@ -606,11 +617,12 @@ UPDATE `outbox` SET
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimFair, at most once
 WITH RECURSIVE tenants(tenant, n) AS (
@@ -660,11 +672,12 @@ UPDATE `outbox` SET
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: claimFair, with a paused type
 WITH RECURSIVE tenants(tenant, n) AS (
@@ -716,11 +729,12 @@ UPDATE `outbox` SET
 	updated_at = strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')
 WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT @limit)
 RETURNING id, CASE WHEN status <> 'processing' THEN status END, CAST(`tenant_id` AS text), type, recipient, payload,
-	headers, CAST(message_id AS text), CASE WHEN replaces IS NULL THEN idempotency_key END, attempts, max_attempts, due_at, created_at,
+	headers, CAST(message_id AS text), CASE typeof(replaces) WHEN 'null' THEN idempotency_key END,
+	attempts, max_attempts, due_at, created_at,
 	CAST((julianday(expires_at) - julianday('now')) * 86400e6 AS integer), unknown_since,
 	CASE WHEN json_valid(history) THEN CASE WHEN history ->> '$[#-1].at' = replace(updated_at, ' ', 'T')
 		THEN coalesce(history ->> '$[#-1].owner', '') END END,
-	ordering_key, history, CASE WHEN history IS NOT NULL THEN updated_at END;
+	ordering_key, history, CASE WHEN typeof(history) <> 'null' THEN updated_at END;
 
 -- name: lastKey
 WITH RECURSIVE keys(key, n) AS (
