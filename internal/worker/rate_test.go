@@ -181,3 +181,17 @@ func TestARateHoldsAfterTheSendersStall(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainWaitsForATenantsTokenWithinAMinute(t *testing.T) {
+	for seconds, want := range map[float64]int{30: 4, 40: 4, 50: 4, 100: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeStore()
+			f.latency = 5 * time.Millisecond
+			f.addTenant("slow", 4, 0)
+			cfg := testConfig()
+			cfg.Topics["orders"] = Topic{Rate: policy.Rate{PerSecond: 1 / seconds, PerTenant: true}}
+			New(cfg, f).Drain(t.Context())
+			require.Equal(t, want, f.sentBy("slow"), "one message in %v seconds", seconds)
+		})
+	}
+}

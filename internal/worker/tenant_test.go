@@ -205,3 +205,25 @@ func TestAbandonedAttemptsLeaveNoGoroutines(t *testing.T) {
 		require.LessOrEqual(t, runtime.NumGoroutine(), before)
 	})
 }
+
+// Small claims do not spread the backlog out at the speed that the tenant had while it was slow.
+func TestATenantsBacklogSpeedsUpWithItsEndpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeStore()
+		f.latency = 10 * time.Millisecond
+		f.addTenant("acme", 1000, 0)
+		cfg := testConfig()
+		cfg.Settings.BatchSize = 10
+		cfg.Topics["orders"] = Topic{PerTenant: 2}
+		began := time.Now()
+		cfg.Send = func(context.Context, *store.Claim) (string, error) {
+			if time.Since(began) < 5*time.Second {
+				<-time.After(2 * time.Second)
+			}
+			return "", nil
+		}
+		runWorker(t, cfg, f)
+		elapse(15 * time.Second)
+		require.Equal(t, 1000, f.sentBy("acme"))
+	})
+}
