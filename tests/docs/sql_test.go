@@ -25,6 +25,7 @@ var sqlTests = map[string]string{
 	"-- The application enqueues with Replace": "TestRolesForEachTaskRunEveryFeature",
 	"SELECT c.id FROM outbox c":                "TestTheQueryFindsCopiesThatAnErasureLeft",
 	"CREATE PUBLICATION":                       "TestDebezium",
+	"CREATE TABLE outbox_gap":                  "TestDebezium",
 	"SELECT pg_current_wal_lsn":                "TestDebezium",
 }
 

@@ -170,7 +170,7 @@ func (s *shop) paymentsAndPrices() {
 			return updatePrice(tx, price)
 		})
 	}
-	s.expect("email", "prices")
+	s.expect("email", "prices price.changed")
 	require.Equal(s, "120", rig.Scalar[string](s, s.db,
 		"SELECT payload FROM outbox WHERE topic = 'prices' AND status = 'sent'"))
 }

@@ -23,7 +23,7 @@ func open(t testing.TB) gorm.Dialector {
 	return sqlite.Open("file:" + file.EscapedPath() + "?_txlock=immediate&_journal_mode=WAL")
 }
 
-func TestContract(t *testing.T) {
+func TestContractOnLinkedSQLite(t *testing.T) {
 	linked := rig.Scalar[string](t, rig.OpenGorm(t, open(t), gorm.Config{}), "SELECT sqlite_version()")
 	require.Regexp(t, "^"+regexp.QuoteMeta(os.Getenv("OUTBOX_SQLITE_VERSION"))+`(\.|$)`, linked,
 		"the program did not load the library that OUTBOX_SQLITE_VERSION names")
