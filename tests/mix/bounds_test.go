@@ -61,7 +61,8 @@ func (c config) pass(n, tenants, keys, perCall int) time.Duration {
 		took += turn
 	}
 	if c.Deploys { // each replacement waits for its calls, and then for the next run of its scheduler
-		took += took * (c.idle() + c.CallTime + 10*c.statement()) / deployEvery
+		deploys := float64(took) / float64(deployEvery)
+		took += time.Duration(deploys * float64(c.idle()+c.CallTime+10*c.statement()))
 	}
 	return took
 }
