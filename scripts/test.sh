@@ -12,8 +12,9 @@ export OUTBOX_PG_BIN
 # The longest come first. Tests mostly wait for their server, so more run than there are cores.
 go test -short -vet=off -p 4 -parallel 4 -timeout 10m "$@" \
 	./tests/contract ./tests/worker ./tests/enqueue ./tests/model ./tests/schema \
+	./outboxtest/contract ./transports/email/smtp ./transports/transporttest \
 	./tests/isolation ./tests/security ./tests/declared ./tests/mix ./tests/statements \
-	./... ./dashboard ./cmd/outbox ./pgwake ./transports/email/smtp ./transports/watermill
+	./... ./dashboard ./cmd/outbox ./pgwake ./transports/watermill
 echo "Tested on SQLite and $("$OUTBOX_PG_BIN/postgres" --version)."
 echo "Left to make test-all: MySQL, MariaDB, brokers, cloud clients, Postfix, the browser," \
 	"large tables, chaos, upgrades, telemetry, docs and the race detector."
