@@ -54,7 +54,9 @@ func (c config) pass(n, tenants, keys, perCall int) time.Duration {
 	statements := rounds * 5 * c.statement()
 	if c.Rate.PerSecond > 0 {
 		calls = max(calls, time.Duration(float64(n)/c.Rate.PerSecond*float64(time.Second)))
-		statements = max(statements, time.Duration(n/c.Rate.WithDefaults().Burst)*3*c.statement())
+		bursts := time.Duration(n / c.Rate.WithDefaults().Burst)
+		// Each claim has two more statements, which take tokens and return the unused ones.
+		statements = max(statements+rounds*2*c.statement(), bursts*3*c.statement())
 	}
 	took := calls*5/4 + statements
 	if c.PerTenant > 0 || c.Rate.PerTenant {

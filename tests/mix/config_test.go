@@ -77,7 +77,7 @@ func draw(seed uint64) config {
 		Fair: oneIn(3, "fair"), DeleteSent: oneIn(5, "delete sent"), Retention: oneIn(4, "retention"),
 		Processes: pick(seed, "processes", 1, 1, 2, 3),
 		Scheduler: round%2 == 1, Jobs: !oneIn(3, "same processor"), Deploys: oneIn(4, "deploys"), WakeUps: oneIn(4, "wake-ups"),
-		Senders: pick(seed, "senders", 3, 8), ClaimSize: pick(seed, "claim size", 0, 0, 0, 16),
+		Senders: pick(seed, "senders", 3, 8), ClaimSize: pick(seed, "claim size", 0, 0, 0, smallClaim),
 
 		AtMostOnce: oneIn(4, "at most once"), Block: oneIn(3, "block"),
 		Breaker: oneIn(3, "breaker"), Before: oneIn(2, "before"), OwnTimes: oneIn(3, "own times"),
@@ -133,6 +133,8 @@ func (c *config) batches(size int) {
 const (
 	topic      = "events"
 	otherTopic = "other" // never disturbed; shares the senders unless the first has its own
+
+	smallClaim = 16 // messages
 
 	poll        = time.Second
 	interval    = 2 * time.Second // between two calls of ProcessAll

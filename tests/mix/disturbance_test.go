@@ -159,22 +159,32 @@ func flood(r *run) { r.enqueue(r.backlog(0, r.Backlog, none)...) }
 // longFlood makes the flood last well beyond the slack if other tenants must not wait for it.
 func longFlood(c *config) {
 	c.OneTenant = true
-	if !floodQueues(*c) {
-		c.CallTime, c.Senders, c.Backlog = time.Second, 3, 60
+	if floodQueues(*c) {
+		return
+	}
+	c.CallTime, c.Senders, c.Backlog = time.Second, 3, 60
+	// PerTenant only keeps senders free. If those cannot keep up with the regular messages, the
+	// flood stays under its limit, and is sent first because it is older.
+	if !takesTurns(*c) {
+		c.Senders += c.PerTenant
 	}
 }
 
 // floodQueues is false if the settings promise other tenants their share. Batches with groups claim
-// far ahead, Fair does not apply to ordering keys, and a new processor begins its walk over these
-// at the first.
+// far ahead, and a new processor begins its walk over ordering keys at the first.
 func floodQueues(c config) bool {
-	return c.Group || c.Deploys && c.BacklogKeys > 0 || c.PerTenant == 0 && (!c.Fair || c.BacklogKeys > 0)
+	return c.Group || c.Deploys && c.BacklogKeys > 0 || c.PerTenant == 0 && !takesTurns(c)
 }
+
+// takesTurns reports whether Fair applies to the backlog. It does not apply to ordering keys.
+func takesTurns(c config) bool { return c.Fair && c.BacklogKeys == 0 }
 
 // slowClaims reports whether claiming and releasing the backlog takes as long as sending it. It
 // does if each claim is slow and takes only a few messages.
 func slowClaims(c config) bool {
-	return c.SlowTable && (c.AtMostOnce || c.ClaimSize > 0 || c.Rate.PerSecond > 0 && !c.Rate.PerTenant)
+	smallBatches := c.Batch > 0 && c.Batch*cmp.Or(c.OwnSenders, c.Senders) <= smallClaim
+	topicRate := c.Rate.PerSecond > 0 && !c.Rate.PerTenant
+	return c.SlowTable && (c.AtMostOnce || c.ClaimSize > 0 || smallBatches || topicRate)
 }
 
 // lowRate would let the backlog use up the topic's rate for half a minute.

@@ -50,6 +50,7 @@ type process struct {
 	calls  atomic.Int64
 
 	processor *outbox.Processor // nil: the next run needs a new one
+	sending   map[string]int    // the topic's messages in calls, by tenant; under the provider's lock
 }
 
 // withRun starts the processes, and stops them after the scenario.
@@ -80,7 +81,7 @@ func withRun(t *testing.T, c config, db *virtual.Database, scenario func(*run)) 
 
 func (r *run) startProcess() {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &process{owner: fmt.Sprint("process-", len(r.processes)), stop: stop}
+	p := &process{owner: fmt.Sprint("process-", len(r.processes)), stop: stop, sending: map[string]int{}}
 	p.handle, p.killed = r.connect(r.db)
 	r.processes = append(r.processes, p)
 	cfg := r.processorConfig(p)
@@ -129,6 +130,8 @@ func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
 			return nil, net.ErrClosed
 		}
 		p.calls.Add(1)
+		r.countSending(p, ds, 1)
+		defer r.countSending(p, ds, -1)
 		return r.call(ctx, ds)
 	}
 	single := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
@@ -160,6 +163,21 @@ func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
 		}}
 	}
 	return cfg
+}
+
+// countSending counts the messages of a call as it begins or ends, and checks PerTenant.
+func (r *run) countSending(p *process, ds []outbox.Delivery, change int) {
+	if r.PerTenant == 0 || ds[0].Topic != topic {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, d := range ds {
+		p.sending[d.TenantID] += change
+		if n := p.sending[d.TenantID]; n > r.PerTenant {
+			r.problem("limit: %s sends %d messages of tenant %q at once", p.owner, n, d.TenantID)
+		}
+	}
 }
 
 func (r *run) enqueue(ms ...*message) {
