@@ -43,11 +43,14 @@ func Failing(c *store.Claim) bool {
 	return c.Call == 0 && c.Attempt > 1 && c.Attempt >= min(3, c.MaxAttempts)
 }
 
+// LastChance reports whether a failing message has no further attempt. Such messages must share no
+// batch with others either, because each of them may need a call of its own.
+func LastChance(c *store.Claim) bool { return Failing(c) && c.Attempt >= c.MaxAttempts }
+
 // The numbers of samples that must fail before the provider is taken to be at fault.
 const (
 	refusedSamples = 10 // after a refusal: the length of a streak of [policy.Refusals]
 	failingSamples = 1  // the next attempt takes another one
-	lastSamples    = 3  // there is no next attempt
 )
 
 // TimedOut reports whether a failing message last ran out of time. Such a search continues at the
@@ -111,17 +114,20 @@ func (s *search) works() bool { return s.ProviderWorks || s.accepted }
 
 // sampleFirst sends messages that keep failing. If the call of the sample fails as a whole, the
 // others share its failure, so that an outage costs one call per attempt, as without a search.
+//
+// On the last attempt, every message may become a sample. With a short backoff, a processor may
+// never learn that the provider works, and good messages would die with a majority of bad ones.
 func (s *search) sampleFirst(all []int) {
 	samples := failingSamples
 	if s.last {
-		samples = lastSamples
+		samples = len(all)
 	}
 	rest, last := s.sample(all, samples)
 	outage := last.Call != 0 && policy.Classify(last.Err) != policy.Permanent
 	switch {
 	case s.accepted:
 		s.halve(rest) // if a message makes its call hang, there is no time after that call
-	case s.ctx.Err() == nil && outage && (limited(last.Err) || !s.last):
+	case s.ctx.Err() == nil && outage:
 		f := policy.FailureOf(last.Err)
 		f.OutcomeUnknown = false // the provider has not seen these
 		f.Err = nil

@@ -90,9 +90,26 @@ func TestAnOutageCostsOneCallForEachAttempt(t *testing.T) {
 				require.Equal(t, 1, r.Call, "they are retried together")
 			}
 		}
-		tr.calls, tr.claim.Attempt = 0, 16
+	}
+}
+
+func TestTheLastAttemptFindsTheOnlyGoodMessage(t *testing.T) {
+	for _, err := range []error{refusal, down, lost, errPlain} {
+		for good := range int64(100) {
+			tr := trial{err: err, bad: func(id int64) bool { return id != good }, claim: store.Claim{Attempt: 16}}
+			results, sent := tr.deliver(t.Context())
+			require.Equal(t, 1, sent)
+			require.NoError(t, results[good].Err)
+		}
+	}
+}
+
+func TestTheLastAttemptInAnOutageCostsAtMostOneCallForEachMessage(t *testing.T) {
+	limit := &policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: time.Second}
+	for err, calls := range map[error]int{refusal: 100, down: 100, lost: 100, limit: 1} {
+		tr := trial{err: err, bad: everyone, claim: store.Claim{Attempt: 16}}
 		tr.deliver(t.Context())
-		require.LessOrEqual(t, tr.calls, lastSamples+1)
+		require.Equal(t, calls, tr.calls, err)
 	}
 }
 

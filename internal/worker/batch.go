@@ -26,6 +26,7 @@ func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
 		call          int64
 		timeout       time.Duration
 		held, failing bool
+		lastChance    bool
 		due           int64 // the same for messages that failed in one call; see retryTogether
 	}
 	open := map[kind]int{} // the batch that the next claim of a kind joins
@@ -37,6 +38,7 @@ func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
 		k := kind{
 			call: c.Call, timeout: c.settings.Timeout,
 			held: c.blocked || c.wait > 0, failing: batch.Failing(c.Claim),
+			lastChance: batch.LastChance(c.Claim),
 		}
 		if batch.TimedOut(c.Claim) {
 			k.due = c.DueAt.UnixMicro()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 )
 
@@ -97,8 +98,15 @@ func (c config) lastFailures() time.Duration {
 	return c.halving() + c.CallTime + c.Hang + c.slack()/2
 }
 
-// maxRetries is how many attempts a good message may lose because it shares calls with bad ones.
-const maxRetries = 6
+// maxRetries returns how many attempts a good message may lose because it shares calls with bad
+// ones. Under a scheduler, the successes may all go to processes that do not retry its batch. If
+// nearly all samples fail too, only its last attempt is sure to find it.
+func (c config) maxRetries() int {
+	if c.Disturbance == "failing majority" && c.Batch > 0 && c.Scheduler && c.Processes > 1 {
+		return outbox.DefaultMaxAttempts - 1
+	}
+	return 6
+}
 
 // allowance returns how long a message may wait that the disturbance does not affect.
 func (r *run) allowance(m *message) time.Duration {
@@ -121,7 +129,7 @@ func (r *run) allowance(m *message) time.Duration {
 		allowed += time.Duration(d.outage) * (cooldown + poll + r.idle() + r.CallTime)
 	}
 	for _, e := range append(m.earlier[:len(m.earlier):len(m.earlier)], m) {
-		allowed += time.Duration(min(e.failed, maxRetries)) * (backoff + poll + r.idle() + r.CallTime)
+		allowed += time.Duration(min(e.failed, r.maxRetries())) * (backoff + poll + r.idle() + r.CallTime)
 		if e.trait == deferred {
 			allowed += deferral + poll + r.idle()
 		}

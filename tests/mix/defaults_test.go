@@ -98,21 +98,26 @@ func TestResetsPassABreakerThatANewsletterOpens(t *testing.T) {
 	}
 }
 
-// A job knows from the counts of earlier jobs that the provider works. Its own receipt is accepted
-// only after the batch has failed.
+// newsletterFails returns a transport whose calls fail as a whole if they contain the newsletter.
+// Other calls take a second, so they are accepted only after a batch beside them has failed.
+func newsletterFails(t *testing.T) outbox.Transport {
+	transport, err := outbox.Batch(outbox.BatchConfig{Size: 100},
+		func(_ context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+			if slices.ContainsFunc(ds, func(d outbox.Delivery) bool { return d.Type == backlogType }) {
+				return nil, errors.New("cannot encode the payload")
+			}
+			time.Sleep(time.Second)
+			return make([]outbox.BatchResult, len(ds)), nil
+		})
+	require.NoError(t, err)
+	return transport
+}
+
+// A job knows from the counts of earlier jobs that the provider works.
 func TestJobsFindTheGoodMessagesInABatchOfBadOnes(t *testing.T) {
 	onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
-		transport, err := outbox.Batch(outbox.BatchConfig{Size: 100},
-			func(_ context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
-				if slices.ContainsFunc(ds, func(d outbox.Delivery) bool { return d.Type == backlogType }) {
-					return nil, errors.New("cannot encode the payload")
-				}
-				time.Sleep(time.Second)
-				return make([]outbox.BatchResult, len(ds)), nil
-			})
-		require.NoError(t, err)
 		rig.Enqueue(t, db, newsletter(false, 7, 42)...)
-		jobs := runJobs(t, db, outbox.TopicConfig{Transport: transport}, func() {
+		jobs := runJobs(t, db, outbox.TopicConfig{Transport: newsletterFails(t)}, func() {
 			rig.Enqueue(t, db, outbox.Message{Topic: topic, Type: "receipt"})
 		})
 		require.LessOrEqual(t, jobs, 12, "by the fifth attempt")
