@@ -3,6 +3,8 @@ package store
 import (
 	"strings"
 	"time"
+
+	"gorm.io/gorm"
 )
 
 // postgres is the engine for PostgreSQL 13 or later. The current time is statement_timestamp(), the
@@ -37,6 +39,17 @@ func (postgres) param(t time.Time) any { return t }
 
 // claimers returns four, because three claims can wait for the disk while one is running.
 func (postgres) claimers() int { return 4 }
+
+// deleteUnlocked selects the records in an array, which is computed once. With IN, the planner may
+// run the subquery again for every record. The lock rechecks the terms, so they are not repeated.
+func (postgres) deleteUnlocked(s *Store, db *gorm.DB, terms []condition) (int64, error) {
+	free := s.where(db, terms).Select("id").Clauses(skipLocked)
+	if free.Error != nil {
+		return 0, free.Error
+	}
+	deleted := s.where(db, nil).Where("id = ANY(ARRAY(?))", free).Delete(&identified{})
+	return deleted.RowsAffected, deleted.Error
+}
 
 func (postgres) queries() queries {
 	q := with(queries{

@@ -3,6 +3,8 @@ package store
 import (
 	"encoding/json"
 	"time"
+
+	"gorm.io/gorm"
 )
 
 // sqlite is the engine for SQLite 3.38 or later. SQLite has one writer at a time and no row locks,
@@ -37,6 +39,12 @@ func (sqlite) insert(
 func (sqlite) param(t time.Time) any { return t.UTC().Format(sqliteTime) }
 
 func (sqlite) claimers() int { return 1 }
+
+// deleteUnlocked deletes all selected records, because SQLite does not lock single rows.
+func (sqlite) deleteUnlocked(s *Store, db *gorm.DB, terms []condition) (int64, error) {
+	deleted := s.where(db, terms).Delete(&identified{})
+	return deleted.RowsAffected, deleted.Error
+}
 
 func (sqlite) queries() queries {
 	q := with(queries{

@@ -246,7 +246,7 @@ SELECT coalesce(max(id), 0), count(*), coalesce(sum(CASE WHEN created_at < $3 TH
 	coalesce(sum(CASE WHEN created_at < $4 THEN 1 ELSE 0 END), 0)
 FROM chunk;
 DELETE FROM "outbox"
-    WHERE (id > $1 AND id <= $2) AND status IN ($3,$4,$5,$6,$7) AND (coalesce(sent_at, dead_at) < $8 AND blocks_key IS NOT TRUE) AND id IN (SELECT id FROM "outbox"
-    WHERE (id > $9 AND id <= $10) AND status IN ($11,$12,$13,$14,$15) AND (coalesce(sent_at, dead_at) < $16 AND blocks_key IS NOT TRUE) FOR UPDATE SKIP LOCKED);
+    WHERE id = ANY(ARRAY(SELECT id FROM "outbox"
+    WHERE (id > $1 AND id <= $2) AND status IN ($3,$4,$5,$6,$7) AND (coalesce(sent_at, dead_at) < $8 AND blocks_key IS NOT TRUE) FOR UPDATE SKIP LOCKED));
 SELECT "id" FROM "outbox"
     WHERE (id > $1 AND id <= $2) AND status IN ($3,$4,$5,$6,$7) AND (coalesce(sent_at, dead_at) < $8 AND blocks_key IS NOT TRUE);

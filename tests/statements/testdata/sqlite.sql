@@ -215,7 +215,6 @@ SELECT coalesce(max(id), 0), count(*), coalesce(sum(CASE WHEN created_at < ? THE
 	coalesce(sum(CASE WHEN created_at < ? THEN 1 ELSE 0 END), 0)
 FROM chunk;
 DELETE FROM `outbox`
-    WHERE (id > ? AND id <= ?) AND status IN (?,?,?,?,?) AND (coalesce(sent_at, dead_at) < ? AND blocks_key IS NOT TRUE) AND id IN (SELECT id FROM `outbox`
-    WHERE (id > ? AND id <= ?) AND status IN (?,?,?,?,?) AND (coalesce(sent_at, dead_at) < ? AND blocks_key IS NOT TRUE) );
+    WHERE (id > ? AND id <= ?) AND status IN (?,?,?,?,?) AND (coalesce(sent_at, dead_at) < ? AND blocks_key IS NOT TRUE);
 SELECT `id` FROM `outbox`
     WHERE (id > ? AND id <= ?) AND status IN (?,?,?,?,?) AND (coalesce(sent_at, dead_at) < ? AND blocks_key IS NOT TRUE);
