@@ -17,4 +17,5 @@ export GOFLAGS="$GOFLAGS '-gcflags=modernc.org/sqlite/lib=-race=false -d=checkpt
 # shellcheck disable=SC2046 # one word per package
 go test -vet=off -p "${PACKAGES:-3}" -parallel "${TESTS:-4}" -timeout "${TIMEOUT:-15m}" "$@" \
 	./tests/worker ./tests/dashboard ./transports/amqp ./tests/contract/... ./tests/chaos \
+	./tests/schema ./tests/mix ./tests/upgrade \
 	$(go list work | grep -v -e /tests/api -e /tests/install -e /tests/internal/shape) ./tests/api

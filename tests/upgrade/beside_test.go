@@ -52,7 +52,6 @@ var indexAdvice = regexp.MustCompile(`.*an index would deliver new messages soon
 // and requires that it has logged no problem.
 func startEarlier(t *testing.T, program string, args ...string) (stop func()) {
 	earlier := exec.CommandContext(t.Context(), program, args...)
-	earlier.Env = append(os.Environ(), quickExit)
 	var complaints bytes.Buffer
 	earlier.Stderr = &complaints
 	input, err := earlier.StdinPipe()
@@ -150,7 +149,7 @@ func buildEarlier(t *testing.T, commit string) (program string) {
 	dir := t.TempDir()
 	run := func(name string, args ...string) error {
 		command := exec.CommandContext(t.Context(), name, args...)
-		command.Env = append(os.Environ(), "GOWORK=off") // a workspace allows no -modfile
+		command.Env = buildEnv("off") // a workspace allows no -modfile
 		said, err := command.CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%s %v: %w: %s", name, args, err, said)

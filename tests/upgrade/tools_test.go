@@ -29,7 +29,7 @@ var buildTools = sync.OnceValue(func() error {
 		},
 	} {
 		build := exec.Command("go", append([]string{"build", "-ldflags=-s -w", "-o", bin}, args...)...)
-		build.Env = append(os.Environ(), "GOWORK="+workspace)
+		build.Env = buildEnv(workspace)
 		if output, err := build.CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, output)
 		}
@@ -37,15 +37,18 @@ var buildTools = sync.OnceValue(func() error {
 	return nil
 })
 
-// quickExit saves the second for which a program with the race detector waits at its end.
-const quickExit = "GORACE=atexit_sleep_ms=0"
+// buildEnv returns the environment for building a program as make test does, without the race
+// detector. It would mostly watch other projects' tools and releases that can no longer change.
+func buildEnv(workspace string) []string {
+	return append(os.Environ(), "GOWORK="+workspace, "GOFLAGS=", "CGO_ENABLED=0")
+}
 
 // execute runs a program of buildTools, and returns its output and its exit code.
 func execute(t *testing.T, program string, args ...string) (output string, code int) {
 	rig.Long(t, "builds of the command and the migration tools")
 	require.NoError(t, buildTools())
 	command := exec.CommandContext(t.Context(), filepath.Join(bin, program), args...)
-	command.Env = []string{quickExit} // and no variable that names a database
+	command.Env = []string{} // no variable that names a database
 	printed, err := command.CombinedOutput()
 	require.NotNil(t, command.ProcessState, err)
 	return string(printed), command.ProcessState.ExitCode()
