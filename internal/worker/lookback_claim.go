@@ -19,7 +19,7 @@ func (c *claimer) claimPast(ctx context.Context, part source) (time.Duration, er
 		var refill time.Duration
 		part.refill = &refill
 		began := time.Now()
-		found, more, err := c.claimFrom(ctx, part, n)
+		found, more, err := c.claimInTurn(ctx, part, n)
 		took := max(time.Since(began)-c.roundTrips(), 0)
 		c.submit(found)
 		c.pipeline.unreserve(n - len(found))
@@ -32,6 +32,22 @@ func (c *claimer) claimPast(ctx context.Context, part source) (time.Duration, er
 		}
 	}
 	return 0, errNotClaimable
+}
+
+// claimInTurn claims from a part of the past, unless records with ordering keys are next in line
+// for the tokens of the topic's rate. The claim loop cannot take those tokens, because claimPast
+// asks for each as soon as it is due.
+func (c *claimer) claimInTurn(
+	ctx context.Context, part source, limit int,
+) (found []*claim, more bool, err error) {
+	if known := c.cursors.get(part.topic); known.ordered && known.orderedFirst {
+		ordered := source{topic: part.topic, ordered: true, refill: part.refill}
+		found, _, err = c.claimFrom(ctx, ordered, limit)
+		if len(found) > 0 || *part.refill > 0 || err != nil {
+			return found, true, err
+		}
+	}
+	return c.claimFrom(ctx, part, limit)
 }
 
 // putPastFirst sets whether the claim loop leaves the records without ordering keys to lookBack.
