@@ -60,10 +60,11 @@ type BatchFunc func(ctx context.Context, ds []Delivery) ([]BatchResult, error)
 // When a whole call fails, a single message may be the cause. After a permanent failure, or from
 // the third attempt after any other error or a panic, Batch bisects the call until only the bad
 // messages fail, provided that the provider has since accepted a message or now accepts one that is
-// sent alone. Otherwise they are all retried. These extra calls share the Timeout, and messages
-// for which too little of it is left are retried. With Keyed or AtMostOnce, a call with an unknown
-// outcome, such as one that panicked, is not split. If send returns the wrong number of results, no
-// message counts as sent.
+// sent alone. Otherwise they are all retried; on their last attempt, each may be sent alone. These
+// extra calls share the Timeout, and messages for which too little of it is left are retried if
+// they have attempts left. With Keyed or AtMostOnce, a call with an unknown outcome, such as one
+// that panicked, is not split. If send returns the wrong number of results, no message counts as
+// sent.
 //
 // Pass the transport directly to the processor. Wrapped in another transport, such as [Limit] or
 // [Mux], it sends one message at a time. Batch returns [ErrInvalid] if cfg is invalid or send is

@@ -51,6 +51,7 @@ func LastChance(c *store.Claim) bool { return Failing(c) && c.Attempt >= c.MaxAt
 const (
 	refusedSamples = 10 // after a refusal: the length of a streak of [policy.Refusals]
 	failingSamples = 1  // the next attempt takes another one
+	lastSamples    = 3  // there is no next attempt; see sampleLast
 )
 
 // TimedOut reports whether a failing message last ran out of time. Such a search continues at the
@@ -114,20 +115,19 @@ func (s *search) works() bool { return s.ProviderWorks || s.accepted }
 
 // sampleFirst sends messages that keep failing. If the call of the sample fails as a whole, the
 // others share its failure, so that an outage costs one call per attempt, as without a search.
-//
-// On the last attempt, every message may become a sample. With a short backoff, a processor may
-// never learn that the provider works, and good messages would die with a majority of bad ones.
 func (s *search) sampleFirst(all []int) {
-	samples := failingSamples
+	var rest []int
+	var last *Result
 	if s.last {
-		samples = len(all)
+		rest, last = s.sampleLast(all)
+	} else {
+		rest, last = s.sample(all, failingSamples)
 	}
-	rest, last := s.sample(all, samples)
 	outage := last.Call != 0 && policy.Classify(last.Err) != policy.Permanent
 	switch {
 	case s.accepted:
 		s.halve(rest) // if a message makes its call hang, there is no time after that call
-	case s.ctx.Err() == nil && outage:
+	case s.ctx.Err() == nil && outage && (limited(last.Err) || !s.last):
 		f := policy.FailureOf(last.Err)
 		f.OutcomeUnknown = false // the provider has not seen these
 		f.Err = nil
@@ -202,9 +202,20 @@ func (s *search) sample(part []int, n int) (rest []int, last *Result) {
 		last = &s.results[rest[at]]
 		_ = s.call(rest[at : at+1]) // the error is in last
 		rest = slices.Delete(rest, at, at+1)
-		if s.accepted || limited(last.Err) || s.outOfTime() {
+		if s.accepted || limited(last.Err) || !s.hasTimeFor(1) {
 			break
 		}
+	}
+	return rest, last
+}
+
+// sampleLast is sample for the last attempt. It continues while calls fail as a whole, as long as
+// that leaves time for a call with the rest. With a short backoff, a processor may never learn
+// that the provider works, and good messages would die with a majority of bad ones.
+func (s *search) sampleLast(all []int) (rest []int, last *Result) {
+	rest, last = s.sample(all, lastSamples)
+	for len(rest) > 0 && last.Call != 0 && !limited(last.Err) && s.hasTimeFor(2) {
+		rest, last = s.sample(rest, 1)
 	}
 	return rest, last
 }
@@ -212,7 +223,7 @@ func (s *search) sample(part []int, n int) (rest []int, last *Result) {
 // call makes one call and stores its results. It returns the error of the call as a whole.
 func (s *search) call(part []int) error {
 	s.calls++
-	if s.calls > 1 && s.outOfTime() {
+	if s.calls > 1 && !s.hasTimeFor(1) {
 		// These are not to blame if they were in no call and another part was accepted slowly, or
 		// if another part has hung while the provider works.
 		waited := s.accepted && s.results[part[0]].Err == nil
@@ -245,11 +256,11 @@ func (s *search) call(part []int) error {
 	return nil
 }
 
-// outOfTime reports whether another call might be cut off, which would leave the outcome of its
-// messages unknown.
-func (s *search) outOfTime() bool {
+// hasTimeFor reports whether so many more calls are likely to finish. One that is cut off leaves
+// the outcome of its messages unknown.
+func (s *search) hasTimeFor(calls int) bool {
 	deadline, ok := s.ctx.Deadline()
-	return s.ctx.Err() != nil || ok && time.Until(deadline) < 2*s.longest
+	return s.ctx.Err() == nil && (!ok || time.Until(deadline) >= 2*time.Duration(calls)*s.longest)
 }
 
 // fail makes err the result of the messages of the last call.

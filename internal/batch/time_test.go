@@ -4,6 +4,7 @@ package batch
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,4 +38,34 @@ func TestASlowProviderCostsTheRestOfABatchNoAttempt(t *testing.T) {
 		}
 		require.Equal(t, 1, sent)
 	})
+}
+
+// There is no time to send each message alone. The provider fails either whole calls, or each
+// message in its own result, in which case more samples would gain nothing.
+func TestSamplesLeaveTimeForTheRestOfALastAttempt(t *testing.T) {
+	for _, whole := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			claims := make([]*store.Claim, 100)
+			for i := range claims {
+				claims[i] = &store.Claim{ID: int64(i), Attempt: 3, MaxAttempts: 3}
+			}
+			calls, seen := 0, 0
+			sender := Sender{Send: func(_ context.Context, part []*store.Claim) ([]Result, error) {
+				<-time.After(2 * time.Second)
+				calls++
+				seen += len(part)
+				if whole {
+					return nil, down
+				}
+				return slices.Repeat([]Result{{Err: down}}, len(part)), nil
+			}}
+			for _, r := range sender.Deliver(ctx, claims) {
+				require.Equal(t, down, r.Err)
+			}
+			require.Equal(t, len(claims), seen)
+			require.Equal(t, whole, calls > lastSamples+1, "%d calls", calls)
+		})
+	}
 }
