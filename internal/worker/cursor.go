@@ -27,6 +27,8 @@ type cursor struct {
 	pastFirst    bool // the tokens of the rate are for the older records that lookBack has found
 	orderedFirst bool // records without ordering keys had the last tokens of the rate
 
+	keysRested time.Time // when lookBack may give ordering keys their next turn
+
 	skippedUnordered, skippedOrdered int // see skipped
 }
 

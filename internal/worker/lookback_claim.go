@@ -34,18 +34,26 @@ func (c *claimer) claimPast(ctx context.Context, part source) (time.Duration, er
 	return 0, errNotClaimable
 }
 
+// keysRest is how many times as long as an empty claim of ordering keys their next turn waits, so
+// that idle keys cost the past little of its rate.
+const keysRest = 20
+
 // claimInTurn claims from a part of the past, unless records with ordering keys are next in line
 // for the tokens of the topic's rate. The claim loop cannot take those tokens, because claimPast
 // asks for each as soon as it is due.
 func (c *claimer) claimInTurn(
 	ctx context.Context, part source, limit int,
 ) (found []*claim, more bool, err error) {
-	if known := c.cursors.get(part.topic); known.ordered && known.orderedFirst {
+	began := time.Now()
+	known := c.cursors.get(part.topic)
+	if known.ordered && known.orderedFirst && !began.Before(known.keysRested) {
 		ordered := source{topic: part.topic, ordered: true, refill: part.refill}
 		found, _, err = c.claimFrom(ctx, ordered, limit)
 		if len(found) > 0 || *part.refill > 0 || err != nil {
 			return found, true, err
 		}
+		rested := time.Now().Add(min(keysRest*time.Since(began), fullScan))
+		c.cursors.update(part.topic, func(known *cursor) { known.keysRested = rested })
 	}
 	return c.claimFrom(ctx, part, limit)
 }
