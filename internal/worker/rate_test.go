@@ -125,6 +125,29 @@ func (f *fakeStore) change(change func(*fakeRecord)) {
 	}
 }
 
+// Claims are small and slow, so at the old rate the backlog is spread over half a minute.
+func TestABacklogIsSpreadAnewWhenItsRateChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeStore()
+		f.latency = 20 * time.Millisecond
+		f.addTenant("flood", 150, 0)
+		f.setRate("flood", 0.2)
+		cfg := testConfig()
+		cfg.Topics["orders"] = Topic{AtMostOnce: true}
+		runWorker(t, cfg, f)
+		spread := func() (longest time.Duration) {
+			f.change(func(r *fakeRecord) { longest = max(longest, time.Until(r.DueAt)) })
+			return longest
+		}
+		elapse(3 * time.Second)
+		require.Greater(t, spread(), 15*time.Second)
+		f.setRate("flood", 10)
+		f.change(func(r *fakeRecord) { r.DueAt = time.Now() }) // as SetRate does
+		elapse(3 * time.Second)
+		require.Less(t, spread(), 15*time.Second, "the whole backlog takes no longer")
+	})
+}
+
 func TestARaisedRateTakesEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := slowedFlood(t)
