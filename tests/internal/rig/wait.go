@@ -48,7 +48,10 @@ func Wait[T any](t testing.TB, what string, values <-chan T) T {
 
 // Pass lets time pass where the time itself is the case: a handler's work, an outage, a period in
 // which nothing may happen.
-func Pass(d time.Duration) { <-time.After(d) }
+//
+// It avoids time.After: in a synctest bubble, concurrent receives from timers of zero duration crash
+// the race detector (go.dev/issue/78156).
+func Pass(d time.Duration) { time.Sleep(d) }
 
 // WaitsForLock waits until a session of the database waits for a lock.
 func WaitsForLock(t testing.TB, db *gorm.DB) {
