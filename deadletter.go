@@ -39,9 +39,9 @@ func (in *installation) deadLetters(db *gorm.DB, cfg ProcessorConfig) (*deadlett
 	return runner, nil
 }
 
-// handleDead calls the DeadLetter functions that are due, and adds all failures to s.
-func (p *Processor) handleDead(ctx context.Context, s *Summary) {
-	if err := p.dead.Sweep(ctx); err != nil && ctx.Err() == nil {
+// countSweep adds to s the error of a sweep for dead letters, and the calls that have failed.
+func (p *Processor) countSweep(ctx context.Context, s *Summary, err error) {
+	if err != nil && ctx.Err() == nil {
 		s.Errors++
 		s.LastError = dbconn.ErrorCode(err)
 	}

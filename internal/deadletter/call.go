@@ -24,8 +24,15 @@ type backlog struct {
 	now  time.Time // when they were found
 }
 
-// drain calls a topic's handler for each of its due records, one at a time.
+// drain calls a topic's handler for each record of a backlog, one at a time. It first waits for the
+// topic's other backlogs, and does not repeat the calls that fail in the meantime.
 func (r *Runner) drain(ctx context.Context, topic string, b backlog) error {
+	select {
+	case r.busy[topic] <- struct{}{}:
+		defer func() { <-r.busy[topic] }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	defer r.log.flush(topic, 0)
 	return r.eachDeath(ctx, store.Positions{topic: b.from}, b.now, func(d store.Death) error {
 		if !d.Due || ctx.Err() != nil {

@@ -115,12 +115,12 @@ SELECT topic, handled_until FROM "outbox_handlers"
 DELETE FROM "outbox_handlers"
     WHERE topic = $1 AND seen_at <= (statement_timestamp() + ($2) * interval '1 microsecond');
 INSERT INTO "outbox_handlers" (topic, handled_until, seen_at) VALUES ($1, $2, statement_timestamp());
-SELECT id, topic, dead_at, CASE WHEN (dead_retry_at IS NULL OR dead_retry_at <= statement_timestamp()) THEN 1 ELSE 0 END FROM "outbox"
-    WHERE ((dead_at, id) > ($1, $2) AND (dead_at > $3 OR dead_at = $4 AND id > $5)) AND (status IN ('rejected', 'failed', 'expired') AND dead_at IS NOT NULL
+SELECT id, topic, dead_at, CASE WHEN (dead_retry_at IS NULL OR dead_retry_at <= $1) THEN 1 ELSE 0 END FROM "outbox"
+    WHERE ((dead_at, id) > ($2, $3) AND (dead_at > $4 OR dead_at = $5 AND id > $6)) AND (status IN ('rejected', 'failed', 'expired') AND dead_at IS NOT NULL
 	AND redacted_at IS NULL AND status <> 'cancelled'
 	AND (status <> 'rejected' OR coalesce(last_error_category, '') <> 'suppressed')
 	AND (dead_handled_at IS NULL
-		OR dead_handled_at <> dead_at AND (report_at IS NULL OR NOT (dead_handled_at > '9000-01-01'))) AND (topic = $6 AND dead_at >= $7))
+		OR dead_handled_at <> dead_at AND (report_at IS NULL OR NOT (dead_handled_at > '9000-01-01'))) AND (topic = $7 AND dead_at >= $8))
     ORDER BY dead_at, id;
 UPDATE "outbox_handlers"
     SET "handled_until"=$1

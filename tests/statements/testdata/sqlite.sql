@@ -103,7 +103,7 @@ SELECT topic, CAST(handled_until AS text) FROM `outbox_handlers`
 DELETE FROM `outbox_handlers`
     WHERE topic = ? AND seen_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now', printf('%+.3f seconds', (?) / 1e6));
 INSERT INTO `outbox_handlers` (topic, handled_until, seen_at) VALUES (?, ?, strftime('%Y-%m-%d %H:%M:%f+00:00', 'now'));
-SELECT id, topic, CAST(dead_at AS text), CASE WHEN (dead_retry_at IS NULL OR dead_retry_at <= strftime('%Y-%m-%d %H:%M:%f+00:00', 'now')) THEN 1 ELSE 0 END FROM `outbox`
+SELECT id, topic, CAST(dead_at AS text), CASE WHEN (dead_retry_at IS NULL OR dead_retry_at <= ?) THEN 1 ELSE 0 END FROM `outbox`
     WHERE ((dead_at, id) > (?, ?) AND (dead_at > ? OR dead_at = ? AND id > ?)) AND (status IN ('rejected', 'failed', 'expired') AND dead_at IS NOT NULL
 	AND redacted_at IS NULL AND status <> 'cancelled'
 	AND (status <> 'rejected' OR coalesce(last_error_category, '') <> 'suppressed')
