@@ -172,8 +172,10 @@ func longFlood(c *config) {
 
 // floodQueues is false if the settings promise other tenants their share. Batches with groups claim
 // far ahead, and a new processor begins its walk over ordering keys at the first.
+// PerTenant without Fair has to claim and release the flood to get past it.
 func floodQueues(c config) bool {
-	return c.Group || c.Deploys && c.BacklogKeys > 0 || c.PerTenant == 0 && !takesTurns(c)
+	passes := takesTurns(c) || c.PerTenant > 0 && !slowClaims(c)
+	return !passes || c.Group || c.Deploys && c.BacklogKeys > 0
 }
 
 // takesTurns reports whether Fair applies to the backlog. It does not apply to ordering keys.
