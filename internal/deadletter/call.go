@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox/internal/dbconn"
+	"github.com/gorm-outbox/outbox/internal/sleep"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
@@ -38,8 +39,11 @@ func (r *Runner) drain(ctx context.Context, topic string, b backlog) error {
 		if !d.Due || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		defer r.log.flush(topic, collectFor)
-		return r.handle(context.WithoutCancel(ctx), d, b.now)
+		began := time.Now()
+		err := r.handle(context.WithoutCancel(ctx), d, b.now)
+		r.log.flush(topic, collectFor)
+		sleep.For(ctx, r.store.HandlerRest(time.Since(began)))
+		return err
 	})
 }
 

@@ -17,6 +17,9 @@ const (
 	maxRest      = 200 * time.Millisecond
 )
 
+// restAfter returns the pause after a write that took so long.
+func restAfter(took time.Duration) time.Duration { return min(3*took, maxRest) }
+
 // firstOf returns the first n ids, or all if there are fewer.
 func firstOf(ids []int64, n int) []int64 { return ids[:min(n, len(ids))] }
 
@@ -81,7 +84,7 @@ func (s *Store) inChunks(
 			return err
 		}
 		if kind != readChunks {
-			sleep.For(ctx, min(3*time.Since(began), maxRest))
+			sleep.For(ctx, restAfter(time.Since(began)))
 		}
 	}
 	return ctx.Err()

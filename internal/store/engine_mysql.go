@@ -90,6 +90,8 @@ func idList(ids []int64) string {
 // same time, a drain on MySQL is a tenth slower, and on MariaDB no faster.
 func (mysql) claimers() int { return 1 }
 
+func (mysql) singleWriter() bool { return false }
+
 func (mysql) isolation() sql.IsolationLevel { return sql.LevelReadCommitted }
 
 // ofIDs puts ids into a statement.

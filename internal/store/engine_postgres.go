@@ -40,6 +40,8 @@ func (postgres) param(t time.Time) any { return t }
 // claimers returns four, because three claims can wait for the disk while one is running.
 func (postgres) claimers() int { return 4 }
 
+func (postgres) singleWriter() bool { return false }
+
 // deleteUnlocked selects the records in an array, which is computed once. With IN, the planner may
 // run the subquery again for every record. The lock rechecks the terms, so they are not repeated.
 func (postgres) deleteUnlocked(s *Store, db *gorm.DB, terms []condition) (int64, error) {

@@ -40,6 +40,8 @@ func (sqlite) param(t time.Time) any { return t.UTC().Format(sqliteTime) }
 
 func (sqlite) claimers() int { return 1 }
 
+func (sqlite) singleWriter() bool { return true }
+
 // deleteUnlocked deletes all selected records, because SQLite does not lock single rows.
 func (sqlite) deleteUnlocked(s *Store, db *gorm.DB, terms []condition) (int64, error) {
 	deleted := s.where(db, terms).Delete(&identified{})
