@@ -209,12 +209,17 @@ func (s *search) sample(part []int, n int) (rest []int, last *Result) {
 	return rest, last
 }
 
-// sampleLast is sample for the last attempt. It continues while calls fail as a whole, as long as
-// that leaves time for a call with the rest. With a short backoff, a processor may never learn
-// that the provider works, and good messages would die with a majority of bad ones.
+// sampleLast is sample for the last attempt. Once a call has failed as a whole, it continues beyond
+// lastSamples: with a short backoff, a processor may never learn that the provider works, and good
+// messages would die with a majority of bad ones. It leaves time for a call with the rest.
 func (s *search) sampleLast(all []int) (rest []int, last *Result) {
-	rest, last = s.sample(all, lastSamples)
-	for len(rest) > 0 && last.Call != 0 && !limited(last.Err) && s.hasTimeFor(2) {
+	rest, last = s.sample(all, 1)
+	callFailed := false
+	for len(rest) > 0 && !s.accepted && !limited(last.Err) && s.hasTimeFor(2) {
+		callFailed = callFailed || last.Call != 0
+		if !callFailed && s.calls >= lastSamples {
+			break
+		}
 		rest, last = s.sample(rest, 1)
 	}
 	return rest, last

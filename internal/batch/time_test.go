@@ -47,10 +47,7 @@ func TestSamplesLeaveTimeForTheRestOfALastAttempt(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			claims := make([]*store.Claim, 100)
-			for i := range claims {
-				claims[i] = &store.Claim{ID: int64(i), Attempt: 3, MaxAttempts: 3}
-			}
+			claims := onLastAttempt(100)
 			calls, seen := 0, 0
 			sender := Sender{Send: func(_ context.Context, part []*store.Claim) ([]Result, error) {
 				<-time.After(2 * time.Second)
@@ -68,4 +65,45 @@ func TestSamplesLeaveTimeForTheRestOfALastAttempt(t *testing.T) {
 			require.Equal(t, whole, calls > lastSamples+1, "%d calls", calls)
 		})
 	}
+}
+
+func TestSlowSamplesLeaveTimeForTheRestOfALastAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		sender := Sender{Send: func(context.Context, []*store.Claim) ([]Result, error) {
+			<-time.After(15 * time.Second)
+			return nil, down
+		}}
+		for _, r := range sender.Deliver(ctx, onLastAttempt(100)) {
+			require.Equal(t, down, r.Err)
+		}
+	})
+}
+
+// Five messages are good, fifteen fail in their own results, and the others fail their whole call.
+func TestOneMessagesOwnFailureDoesNotEndTheLastSamples(t *testing.T) {
+	sender := Sender{Send: func(_ context.Context, part []*store.Claim) ([]Result, error) {
+		results := make([]Result, len(part))
+		for i, c := range part {
+			if c.ID >= 20 {
+				return nil, down
+			}
+			if c.ID >= 5 {
+				results[i].Err = down
+			}
+		}
+		return results, nil
+	}}
+	for id, r := range sender.Deliver(t.Context(), onLastAttempt(100)) {
+		require.Equal(t, id < 5, r.Err == nil, "message %d", id)
+	}
+}
+
+func onLastAttempt(n int) []*store.Claim {
+	claims := make([]*store.Claim, n)
+	for i := range claims {
+		claims[i] = &store.Claim{ID: int64(i), Attempt: 3, MaxAttempts: 3}
+	}
+	return claims
 }
