@@ -39,11 +39,11 @@ func (in *installation) deadLetters(db *gorm.DB, cfg ProcessorConfig) (*deadlett
 	return runner, nil
 }
 
-// countSweep adds to s the error of a sweep for dead letters, and the calls that have failed.
-func (p *Processor) countSweep(ctx context.Context, s *Summary, err error) {
-	if err != nil && ctx.Err() == nil {
+// handleDead calls the DeadLetter functions that are due, and adds a database error to s. While
+// they run, it calls meanwhile after each poll interval.
+func (p *Processor) handleDead(ctx context.Context, s *Summary, meanwhile func()) {
+	if err := p.dead.Sweep(ctx, meanwhile); err != nil && ctx.Err() == nil {
 		s.Errors++
 		s.LastError = dbconn.ErrorCode(err)
 	}
-	s.DeadLetterErrors += p.dead.TakeFailed()
 }

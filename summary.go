@@ -92,6 +92,9 @@ func (s *Summary) add(o Summary) {
 	}
 }
 
+// dead returns the number of messages that may need a DeadLetter call.
+func (s Summary) dead() int { return s.Rejected + s.Failed + s.Expired }
+
 // String lists the nonzero fields: "claimed 3, sent 2, retried 1".
 func (s Summary) String() string {
 	var parts []string
