@@ -31,6 +31,7 @@ var regressionSeeds = []uint64{
 	12182728, // the keys of a slowed tenant come back faster than slow claims release them
 	501479,   // the processes that retry a batch of mostly bad messages see no success
 	9239851,  // a backlog of dead letters keeps ProcessAll busy while new messages arrive
+	9827248,  // postponed messages keep the senders of a keyed topic from looking idle
 }
 
 // seeds returns the seeds to run. MIX_SEEDS selects one, as in "17", or a range, as in "0-499".

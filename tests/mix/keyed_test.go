@@ -1,0 +1,81 @@
+package mix
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// runKeyed runs a processor until the test ends. It has two senders, whose keyed calls take about a
+// second and do not end together.
+func runKeyed(t *testing.T, db *gorm.DB, atMostOnce bool, group func(outbox.Delivery) string) {
+	transport, err := outbox.Batch(outbox.BatchConfig{Size: 2, Keyed: true, Group: group},
+		func(_ context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+			if ds[0].ID == 1 {
+				time.Sleep(time.Second / 2)
+			}
+			time.Sleep(time.Second)
+			return make([]outbox.BatchResult, len(ds)), nil
+		})
+	require.NoError(t, err)
+	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Topics:      map[string]outbox.TopicConfig{topic: {Transport: transport, AtMostOnce: atMostOnce}},
+		Concurrency: 2, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { _ = p.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+}
+
+const sentOfType = "SELECT count(*) FROM outbox WHERE type = ? AND status = 'sent'"
+
+func TestOrderedMessagesTakeTurnsWithABacklogOfKeyedCalls(t *testing.T) {
+	for name, c := range map[string]struct {
+		atMostOnce bool
+		group      func(outbox.Delivery) string
+		ahead      time.Duration // for which the processor has claimed
+	}{
+		"plain":        {},
+		"at most once": {atMostOnce: true},
+		"groups":       {group: func(d outbox.Delivery) string { return d.Type }, ahead: 15 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
+				rig.Enqueue(t, db, slices.Repeat([]outbox.Message{{Topic: topic, Type: "news"}}, 200)...)
+				runKeyed(t, db, c.atMostOnce, c.group)
+				time.Sleep(3 * time.Second)
+				for key := range 40 {
+					rig.Enqueue(t, db, outbox.Message{Topic: topic, Type: "order", OrderingKey: fmt.Sprint(key)})
+				}
+				time.Sleep(5 * time.Second)
+				news := rig.Scalar[int](t, db, sentOfType, "news")
+				time.Sleep(7*time.Second + c.ahead)
+				require.GreaterOrEqual(t, rig.Scalar[int](t, db, sentOfType, "order"), 4)
+				require.GreaterOrEqual(t, rig.Scalar[int](t, db, sentOfType, "news"), news+4)
+			})
+		})
+	}
+}
+
+func TestExpiredOrderedMessagesTakeNoSenderOfAKeyedTopic(t *testing.T) {
+	onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
+		expires := time.Now().Add(time.Minute)
+		for key := range 20 {
+			rig.Enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: fmt.Sprint(key), ExpiresAt: expires})
+		}
+		time.Sleep(2 * time.Minute)
+		runKeyed(t, db, false, nil)
+		time.Sleep(2 * time.Second)
+		require.Zero(t, rig.Scalar[int](t, db, "SELECT count(*) FROM outbox WHERE status <> 'expired'"))
+	})
+}
