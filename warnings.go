@@ -33,7 +33,24 @@ func (c ProcessorConfig) warnings(maxAttempts int) (warnings []string) {
 				"provider is down for longer; raise Plugin.MaxAttempts, now %d, or Backoff",
 				strings.Join(short, ", "), maxAttempts))
 	}
+	if topics := c.defeatedBatches(); len(topics) > 0 {
+		warnings = append(warnings,
+			fmt.Sprintf("most batches of %s will have one message: with AtMostOnce, nothing is "+
+				"claimed ahead to fill a group; turn off batching, or remove BatchConfig.Group",
+				strings.Join(topics, ", ")))
+	}
 	return warnings
+}
+
+// defeatedBatches returns the topics that combine AtMostOnce with grouped batches.
+func (c ProcessorConfig) defeatedBatches() (topics []string) {
+	for name, topic := range c.Topics {
+		if b, ok := topic.Transport.(*batched); ok && b.cfg.Group != nil && topic.AtMostOnce {
+			topics = append(topics, strconv.Quote(name))
+		}
+	}
+	slices.Sort(topics)
+	return topics
 }
 
 // shortRetries describes the topics whose messages are retried for less than shortestRetries.

@@ -13,6 +13,7 @@ import (
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
 )
 
 // mailing is one batch of 200 messages, of which five are bad. Calls take two seconds.
@@ -71,4 +72,28 @@ func TestASearchForBadAddressesCutsOffNoCall(t *testing.T) {
 	refuses := func(context.Context) error { return &policy.Failure{Category: policy.CategoryNumber} }
 	m := mailing{outbox.TopicConfig{AtMostOnce: true, Timeout: 15 * time.Second}, refuses}
 	require.Equal(t, 195, m.run(t, 2*time.Hour))
+}
+
+func TestGroupsWithAtMostOnceCauseAWarning(t *testing.T) {
+	batches := func(group func(outbox.Delivery) string) outbox.Transport {
+		transport, err := outbox.Batch(outbox.BatchConfig{Size: 10, Group: group},
+			func(context.Context, []outbox.Delivery) ([]outbox.BatchResult, error) { return nil, errLost })
+		require.NoError(t, err)
+		return transport
+	}
+	grouped := batches(func(d outbox.Delivery) string { return d.TenantID })
+	db := rig.OpenSQLite(t, gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Topics: map[string]outbox.TopicConfig{
+			"both":    {Transport: grouped, AtMostOnce: true},
+			"grouped": {Transport: grouped},
+			"once":    {Transport: batches(nil), AtMostOnce: true},
+		},
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	warnings := p.ProcessAll(t.Context()).Warnings
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], `most batches of "both" will have one message`)
 }

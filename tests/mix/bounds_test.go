@@ -35,7 +35,8 @@ func (c config) slack() time.Duration {
 
 // perCall returns how many messages share a call; see docs/batches.md.
 func (c config) perCall(keys int) int {
-	if c.Batch == 0 || c.Keyed && (keys > 0 || c.Fair || c.PerTenant > 0 || c.Rate.PerSecond > 0) {
+	if c.Batch == 0 || c.Group && c.AtMostOnce ||
+		c.Keyed && (keys > 0 || c.Fair || c.PerTenant > 0 || c.Rate.PerSecond > 0) {
 		return 1
 	}
 	return min(c.Batch, cmp.Or(c.ClaimSize, c.Batch))
