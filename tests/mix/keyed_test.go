@@ -79,3 +79,39 @@ func TestExpiredOrderedMessagesTakeNoSenderOfAKeyedTopic(t *testing.T) {
 		require.Zero(t, rig.Scalar[int](t, db, "SELECT count(*) FROM outbox WHERE status <> 'expired'"))
 	})
 }
+
+func TestExpiredOrderedMessagesDoNotWaitForABacklogOfKeyedCalls(t *testing.T) {
+	onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
+		expires := time.Now().Add(time.Minute)
+		for key := range 60 {
+			rig.Enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: fmt.Sprint(key), ExpiresAt: expires})
+		}
+		rig.Enqueue(t, db, outbox.Message{Topic: topic, Type: "order", OrderingKey: "last"})
+		rig.Enqueue(t, db, slices.Repeat([]outbox.Message{{Topic: topic, Type: "news"}}, 200)...)
+		time.Sleep(2 * time.Minute)
+		runKeyed(t, db, false, nil)
+		time.Sleep(10 * time.Second)
+		require.Equal(t, 1, rig.Scalar[int](t, db, sentOfType, "order"))
+	})
+}
+
+func TestKeyedCallsDoNotWaitForABacklogOfOrderedMessages(t *testing.T) {
+	for name, group := range map[string]func(outbox.Delivery) string{
+		"plain": nil, "groups": func(d outbox.Delivery) string { return d.Type },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
+				for key := range 100 {
+					rig.Enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: fmt.Sprint(key)})
+				}
+				runKeyed(t, db, false, group)
+				time.Sleep(5 * time.Second)
+				for sent := range 3 {
+					rig.Enqueue(t, db, outbox.Message{Topic: topic, Type: "reset"})
+					time.Sleep(4 * time.Second)
+					require.Equal(t, sent+1, rig.Scalar[int](t, db, sentOfType, "reset"))
+				}
+			})
+		})
+	}
+}
