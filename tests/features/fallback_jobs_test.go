@@ -154,6 +154,28 @@ func TestProcessAllEndsBesideAFunctionThatKeepsFailing(t *testing.T) {
 	})
 }
 
+// Each sweep retries the failed calls, and so lasts until more messages have died.
+func TestProcessAllEndsAlthoughMessagesDieDuringEverySweep(t *testing.T) {
+	for _, topic := range []string{"newsletter", "whatsapp"} {
+		t.Run(topic, func(t *testing.T) {
+			rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+				p := withFallbacks(r, taking(time.Second, broken), sendSMS)
+				r.Enqueue(6, outbox.Message{Topic: "newsletter"})
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				summary := startJob(ctx, p)
+				for rig.Pass(500 * time.Millisecond); len(summary) == 0; rig.Pass(2 * time.Second) {
+					makeRetriesDue(r)
+					r.Enqueue(1, outbox.Message{Topic: topic})
+				}
+				s := <-summary
+				require.Empty(t, s.Stopped)
+				require.GreaterOrEqual(t, s.DeadLetterErrors, 6)
+			})
+		})
+	}
+}
+
 func TestProcessAllSaysThatItsContextLeftDeadLetters(t *testing.T) {
 	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
 		p := withFallbacks(r, taking(400*time.Millisecond, broken), sendSMS)
