@@ -26,8 +26,8 @@ type BatchConfig struct {
 	Wait time.Duration
 	// Group, if set, returns a key that all messages in a call must share, such as the tenant if
 	// each has its own credentials. It must return quickly. If nil, any messages can share a call.
-	// With AtMostOnce, nothing is claimed ahead, so most calls carry one message, and the
-	// processor warns about that.
+	// With AtMostOnce, nothing is claimed ahead, so a call has at most one message per free sender,
+	// and often only one if the provider is slow. The processor warns about that.
 	Group func(Delivery) string
 	// Keyed means that the provider deduplicates whole calls, by their [BatchKey]. The processor
 	// then records which messages are in a call before making it, which costs one statement. A call

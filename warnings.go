@@ -35,8 +35,8 @@ func (c ProcessorConfig) warnings(maxAttempts int) (warnings []string) {
 	}
 	if topics := c.defeatedBatches(); len(topics) > 0 {
 		warnings = append(warnings,
-			fmt.Sprintf("most batches of %s will have one message: with AtMostOnce, nothing is "+
-				"claimed ahead to fill a group; turn off batching, or remove BatchConfig.Group",
+			fmt.Sprintf("batches of %s may be small: with AtMostOnce and grouped batches, a call "+
+				"has at most one message per free sender; raise Concurrency if that is too slow",
 				strings.Join(topics, ", ")))
 	}
 	return warnings

@@ -95,5 +95,5 @@ func TestGroupsWithAtMostOnceCauseAWarning(t *testing.T) {
 	require.NoError(t, err)
 	warnings := p.ProcessAll(t.Context()).Warnings
 	require.Len(t, warnings, 1)
-	require.Contains(t, warnings[0], `most batches of "both" will have one message`)
+	require.Contains(t, warnings[0], `batches of "both" may be small`)
 }
