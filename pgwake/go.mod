@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/pgwake
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261227203620-51a613ec89e2
+	github.com/gorm-outbox/outbox v0.0.0-20261227212959-f499e752305e
 	github.com/jackc/pgx/v5 v5.13.0
 	gorm.io/gorm v1.31.2
 )
