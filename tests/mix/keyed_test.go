@@ -115,3 +115,46 @@ func TestKeyedCallsDoNotWaitForABacklogOfOrderedMessages(t *testing.T) {
 		})
 	}
 }
+
+// Claims grow while they find only expired messages, so the one that gets past them is too large.
+func TestOrderedMessagesKeepToTheirShareAfterExpiredOnes(t *testing.T) {
+	for _, atMostOnce := range []bool{false, true} {
+		t.Run(fmt.Sprint("at most once ", atMostOnce), func(t *testing.T) {
+			onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
+				expires := time.Now().Add(time.Minute)
+				for i := range 31 {
+					rig.Enqueue(t, db,
+						outbox.Message{Topic: topic, OrderingKey: fmt.Sprint("expired", i), ExpiresAt: expires},
+						outbox.Message{Topic: topic, OrderingKey: fmt.Sprint("live", i)})
+				}
+				time.Sleep(2 * time.Minute)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				transport, err := outbox.Batch(outbox.BatchConfig{Size: 100, Keyed: true},
+					func(_ context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+						if ds[0].Type == "reset" {
+							cancel()
+						} else {
+							rig.Enqueue(t, db, outbox.Message{Topic: topic, Type: "reset"})
+						}
+						time.Sleep(50 * time.Millisecond)
+						return make([]outbox.BatchResult, len(ds)), nil
+					})
+				require.NoError(t, err)
+				p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+					Topics:      map[string]outbox.TopicConfig{topic: {Transport: transport, AtMostOnce: atMostOnce}},
+					Concurrency: 1, Logger: slog.New(slog.DiscardHandler),
+				})
+				require.NoError(t, err)
+
+				s := p.ProcessAll(ctx)
+				require.Equal(t, 31, s.Expired)
+				require.Positive(t, rig.Scalar[int](t, db, sentOfType, "reset"))
+				require.LessOrEqual(t, rig.Scalar[int](t, db, sentOfType, ""), 3, "sent before the reset")
+				if atMostOnce {
+					require.Equal(t, s.Expired+s.Sent, s.Claimed, "a crash would fail the others")
+				}
+			})
+		})
+	}
+}

@@ -33,6 +33,7 @@ var regressionSeeds = []uint64{
 	9239851,  // a backlog of dead letters keeps ProcessAll busy while new messages arrive
 	9827248,  // postponed messages keep the senders of a keyed topic from looking idle
 	5103008,  // a run of one key fills a claim on a keyed topic, but takes only one sender
+	6200950,  // slow claims postpone the keys of a slowed tenant on a keyed topic with groups
 }
 
 // seeds returns the seeds to run. MIX_SEEDS selects one, as in "17", or a range, as in "0-499".
