@@ -18,8 +18,11 @@ import (
 // all that are due. Each claim is divided into batches, and a batch is one unit in the queue. Its
 // messages have their own outcomes, which are written in one statement.
 
-// bundle divides claims into batches, in their order, and appends these to batches. Claims of
-// ordering keys do not find the same messages again, so each of these is alone if calls are keyed.
+// needsOwnCall reports whether a message has an ordering key on a keyed topic. Claims of ordering
+// keys do not find the same messages again, so they could not repeat a shared call.
+func (b Batch) needsOwnCall(c *claim) bool { return b.Keyed && c.OrderingKey != "" }
+
+// bundle divides claims into batches, in their order, and appends these to batches.
 func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
 	type kind struct {
 		group         string
@@ -31,7 +34,7 @@ func (b Batch) bundle(batches [][]*claim, claims []*claim) [][]*claim {
 	}
 	open := map[kind]int{} // the batch that the next claim of a kind joins
 	for i, c := range claims {
-		if b.Size == 0 || b.Keyed && c.OrderingKey != "" {
+		if b.Size == 0 || b.needsOwnCall(c) {
 			batches = append(batches, claims[i:i+1:i+1])
 			continue
 		}
