@@ -35,7 +35,7 @@ func (l *pipeline) orderedShare() int {
 	}
 	ordered := int(l.ordered.Load())
 	others := int(l.claims.Load()) - ordered
-	soon := l.size + l.pool.startsWithin(time.Second, MaxBatchSize)
+	soon := l.size + l.pool.startsWithin(time.Second, l.pool.size, MaxBatchSize)
 	return max(l.idle(), max(others, soon)-ordered)
 }
 
