@@ -37,6 +37,15 @@ func runKeyed(t *testing.T, db *gorm.DB, atMostOnce bool, group func(outbox.Deli
 	t.Cleanup(running.Wait)
 }
 
+// enqueueExpiringKeys enqueues n messages that expire in a minute. Their ordering keys are numbers,
+// so claims reach them before keys that begin with a letter.
+func enqueueExpiringKeys(t *testing.T, db *gorm.DB, n int) {
+	expires := time.Now().Add(time.Minute)
+	for key := range n {
+		rig.Enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: fmt.Sprint(key), ExpiresAt: expires})
+	}
+}
+
 const sentOfType = "SELECT count(*) FROM outbox WHERE type = ? AND status = 'sent'"
 
 func TestOrderedMessagesTakeTurnsWithABacklogOfKeyedCalls(t *testing.T) {
@@ -69,10 +78,7 @@ func TestOrderedMessagesTakeTurnsWithABacklogOfKeyedCalls(t *testing.T) {
 
 func TestExpiredOrderedMessagesTakeNoSenderOfAKeyedTopic(t *testing.T) {
 	onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
-		expires := time.Now().Add(time.Minute)
-		for key := range 20 {
-			rig.Enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: fmt.Sprint(key), ExpiresAt: expires})
-		}
+		enqueueExpiringKeys(t, db, 20)
 		time.Sleep(2 * time.Minute)
 		runKeyed(t, db, false, nil)
 		time.Sleep(2 * time.Second)
@@ -82,10 +88,7 @@ func TestExpiredOrderedMessagesTakeNoSenderOfAKeyedTopic(t *testing.T) {
 
 func TestExpiredOrderedMessagesDoNotWaitForABacklogOfKeyedCalls(t *testing.T) {
 	onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
-		expires := time.Now().Add(time.Minute)
-		for key := range 60 {
-			rig.Enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: fmt.Sprint(key), ExpiresAt: expires})
-		}
+		enqueueExpiringKeys(t, db, 60)
 		rig.Enqueue(t, db, outbox.Message{Topic: topic, Type: "order", OrderingKey: "last"})
 		rig.Enqueue(t, db, slices.Repeat([]outbox.Message{{Topic: topic, Type: "news"}}, 200)...)
 		time.Sleep(2 * time.Minute)
@@ -121,11 +124,9 @@ func TestOrderedMessagesKeepToTheirShareAfterExpiredOnes(t *testing.T) {
 	for _, atMostOnce := range []bool{false, true} {
 		t.Run(fmt.Sprint("at most once ", atMostOnce), func(t *testing.T) {
 			onEachEngine(t, config{}, func(t *testing.T, db *gorm.DB) {
-				expires := time.Now().Add(time.Minute)
+				enqueueExpiringKeys(t, db, 31)
 				for i := range 31 {
-					rig.Enqueue(t, db,
-						outbox.Message{Topic: topic, OrderingKey: fmt.Sprint("expired", i), ExpiresAt: expires},
-						outbox.Message{Topic: topic, OrderingKey: fmt.Sprint("live", i)})
+					rig.Enqueue(t, db, outbox.Message{Topic: topic, OrderingKey: fmt.Sprint("live", i)})
 				}
 				time.Sleep(2 * time.Minute)
 				ctx, cancel := context.WithCancel(t.Context())
