@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/oteloutbox
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261227213844-77ce902d9d07
+	github.com/gorm-outbox/outbox v0.0.0-20261227223444-a13d0bcbd80a
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/metric v1.46.0
 	go.opentelemetry.io/otel/trace v1.46.0
