@@ -63,3 +63,23 @@ func TestARepeatedErasureFindsTheCopyForAnotherAddress(t *testing.T) {
 		})
 	}
 }
+
+func TestErasureFindsANumberWithAndWithoutItsTrunkPrefix(t *testing.T) {
+	const bracketed, dialled, written = "+44 (0)20 7946 0958", "+442079460958", "+4402079460958"
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		for _, recipient := range []string{bracketed, dialled, written, "+442079460959"} {
+			rig.Enqueue(t, db, outbox.Message{Topic: "whatsapp", Recipient: recipient})
+		}
+		for recipient, want := range map[string]int{bracketed: 3, dialled: 2, written: 2} {
+			n, err := outbox.Redact(db, outbox.CancelOptions{
+				Filter: outbox.Filter{Recipient: recipient}, DryRun: true,
+			})
+			require.NoError(t, err)
+			require.EqualValues(t, want, n, recipient)
+
+			found, err := outbox.Search(db, outbox.SearchOptions{Text: recipient, Recipients: true})
+			require.NoError(t, err)
+			require.Len(t, found.Records, want, recipient)
+		}
+	})
+}
