@@ -16,6 +16,7 @@ func TestInterpret(t *testing.T) {
 		{Lost: true}: {
 			"failed", "failed 131026", "failed old", "bounced Transient/MailboxFull",
 			"bounced Transient/MessageTooLarge", "bounced Undetermined/Undetermined",
+			"bounced Transient/General/failed", "bounced Temporary", "bounced Temporary/MailboxFull",
 			"bounced blocked", "bounced blocked/5.7.1", "bounced SoftBounce", "bounced DMARCPolicy",
 		},
 		{Permanent: true}: {"complained", "complained abuse"},

@@ -253,14 +253,17 @@ func (s *shop) bounces() {
 			rig.Enqueue(s, s.db, outbox.Message{Topic: "email", Type: "news", Recipient: to})
 		}
 	}
-	send(named, "full@example.com", "away@example.com")
-	s.expect("email news "+named, "email news full@example.com", "email news away@example.com")
+	send(named, "full@example.com", "away@example.com", "busy@example.com")
+	s.expect("email news "+named, "email news full@example.com", "email news away@example.com",
+		"email news busy@example.com")
 	earlier := time.Now().Add(-time.Minute)
 	s.bounce(named, hard, earlier)
 	s.bounce("full@example.com", `{"type":"Transient","subType":"MailboxFull"}`, earlier)
 	s.bounce("away@example.com", `{"type":"Transient","subType":"General"}`, earlier)
-	send(named, gone, "full@example.com", "away@example.com")
-	s.expect("email news full@example.com", "email news away@example.com")
+	s.bounce("busy@example.com", `{"type":"Temporary","subType":"MailboxFull"}`, earlier)
+	send(named, gone, "full@example.com", "away@example.com", "busy@example.com")
+	s.expect("email news full@example.com", "email news away@example.com",
+		"email news busy@example.com")
 
 	// The mailbox is repaired, and later closed again.
 	require.NoError(s, s.db.Model(&Suppression{Address: gone}).Update("reason", "").Error)
