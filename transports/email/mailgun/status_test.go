@@ -117,6 +117,13 @@ func TestSignatures(t *testing.T) {
 	require.NotEmpty(t, d.Report())
 }
 
+func TestAKeyMayEndWithALineBreak(t *testing.T) {
+	d := reporttest.Open(t, sqlitetest.Open(t), "<"+messageID+">")
+	h, err := mailgun.StatusHandler(mailgun.StatusConfig{DB: d.DB, SigningKeys: []string{key + "\n"}})
+	require.NoError(t, err)
+	require.Equal(t, http.StatusOK, d.Post(h, nil, signed(event(`"event":"delivered"`))))
+}
+
 func TestGarbage(t *testing.T) {
 	d := reporttest.Open(t, sqlitetest.Open(t), "<"+messageID+">")
 	h := newHandler(t, d)

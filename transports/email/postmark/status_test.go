@@ -96,6 +96,18 @@ func TestRefusals(t *testing.T) {
 	require.Empty(t, d.Report())
 }
 
+func TestCredentialsMayEndWithALineBreak(t *testing.T) {
+	d := reporttest.Open(t, sqlitetest.Open(t), messageID)
+	h, err := postmark.StatusHandler(postmark.StatusConfig{
+		DB: d.DB, Username: "postmark\n", Password: "secret-77\r\n",
+	})
+	require.NoError(t, err)
+	body := fmt.Sprintf(delivery, d.Reference)
+	require.Equal(t, http.StatusOK, d.Post(h, login("postmark", "secret-77"), body))
+	require.Equal(t, http.StatusOK, d.Post(h, login("postmark\n", "secret-77\r\n"), body))
+	require.Equal(t, http.StatusUnauthorized, d.Post(h, login("postmark", ""), body))
+}
+
 func TestStatusConfig(t *testing.T) {
 	_, err := postmark.StatusHandler(postmark.StatusConfig{Username: "postmark"})
 	require.ErrorIs(t, err, outbox.ErrInvalid)
