@@ -28,15 +28,30 @@ func (c *call) print(v any, text func(w io.Writer)) error {
 		if err := encoder.Encode(v); err != nil {
 			return err
 		}
-	} else {
-		table := tabwriter.NewWriter(&buffer, 0, 0, 2, ' ', 0)
-		text(table)
-		if err := table.Flush(); err != nil {
-			return err
-		}
+		_, err := io.WriteString(c.stdout, cleanJSON(buffer.String()))
+		return err
+	}
+	table := tabwriter.NewWriter(&buffer, 0, 0, 2, ' ', 0)
+	text(table)
+	if err := table.Flush(); err != nil {
+		return err
 	}
 	_, err := c.stdout.Write(buffer.Bytes())
 	return err
+}
+
+// cleanJSON escapes the control characters and direction marks that encoding/json leaves as they
+// are, because a terminal obeys them. They occur only within strings, whose values do not change.
+func cleanJSON(document string) string {
+	var b strings.Builder
+	for _, r := range document {
+		if r != '\n' && unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
+			_, _ = fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
 }
 
 // row writes one line of a table. Cells may contain data from outside, so it escapes control

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,6 +42,18 @@ func TestClean(t *testing.T) {
 	} {
 		require.Equal(t, want, clean(text))
 	}
+}
+
+func TestJSONHasNoControlCharacters(t *testing.T) {
+	const text = "Ñandú 👩\u200d💻 \\\u009b2J\x1b\x7f\n\u202etxt.exe\u2066\u061c"
+	const want = `"Ñandú 👩` + "\u200d" + `💻 \\\u009b2J\u001b\u007f\n\u202etxt.exe\u2066\u061c"`
+	payload, err := json.Marshal(text)
+	require.NoError(t, err)
+	var out bytes.Buffer
+	c := &call{stdout: &out, json: true}
+	require.NoError(t, c.print([]any{text, json.RawMessage(payload)}, nil))
+	require.Equal(t, "[\n  "+want+",\n  "+want+"\n]\n", out.String())
+	require.Equal(t, []string{text, text}, decode[[]string](t, out.String()))
 }
 
 // TestWatch checks that progress is printed after a second and then at growing intervals.
