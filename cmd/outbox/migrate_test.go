@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -49,7 +50,7 @@ func TestMigrationFilesFollowThoseOfTheApplication(t *testing.T) {
 		"000001_outbox.sql":         {"README.md", "embed_test.go"},
 		"00011_outbox.sql":          {"00009_users.sql", "00010_backfill.go"},
 		"11_outbox.sql":             {"9_users.sql", "10_orders.sql"},
-		"20260131150500_outbox.sql": {"00001_users.sql", "20260131150459_orders.sql"},
+		"29990131150500_outbox.sql": {"00001_users.sql", "29990131150459_orders.sql"},
 	} {
 		dir := t.TempDir()
 		for _, name := range existing {
@@ -58,6 +59,19 @@ func TestMigrationFilesFollowThoseOfTheApplication(t *testing.T) {
 		got := invoke(t.Context(), "", "sql", "--dialect", "sqlite", "--goose", dir)
 		require.Equal(t, result{stdout: filepath.Join(dir, want) + "\n"}, got)
 	}
+}
+
+func TestMigrationFilesHaveTheCurrentTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // at midnight UTC on 1 January 2000
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "19990131150459_orders.up.sql"), nil, 0o600))
+		files, err := migrationDir{golangMigrate: dir}.write([]string{"first", "second"})
+		require.NoError(t, err)
+		require.Equal(t, []string{
+			filepath.Join(dir, "20000101000000_outbox.up.sql"),
+			filepath.Join(dir, "20000101000001_outbox.up.sql"),
+		}, files)
+	})
 }
 
 func TestMigrationFilesAreRefused(t *testing.T) {

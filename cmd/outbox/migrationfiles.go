@@ -41,7 +41,7 @@ func (d migrationDir) write(steps []string) (files []string, err error) {
 		return nil, err
 	}
 	for _, step := range steps {
-		version = nextVersion(version)
+		version = nextVersion(version, time.Now())
 		name := version + "_outbox.up.sql"
 		if d.goose != "" {
 			name, step = version+"_outbox.sql", forGoose(step)
@@ -76,11 +76,13 @@ func lastVersion(dir string) (string, error) {
 	return last, err
 }
 
-// nextVersion counts on in the same format: a timestamp, or a number of the same width.
-func nextVersion(version string) string {
+// nextVersion counts on in the same format: a timestamp, or a number of the same width. A
+// timestamp is not in the past, because golang-migrate skips a file that is older than one that it
+// has applied, which another branch may have added.
+func nextVersion(version string, now time.Time) string {
 	const timestamp = "20060102150405"
 	if at, err := time.Parse(timestamp, version); err == nil {
-		return at.Add(time.Second).Format(timestamp)
+		return max(at.Add(time.Second).Format(timestamp), now.UTC().Format(timestamp))
 	}
 	n, _ := strconv.ParseUint(version, 10, 64)
 	return fmt.Sprintf("%0*d", len(version), n+1)
