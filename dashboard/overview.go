@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 )
 
 // overview is the first page.
@@ -85,6 +86,13 @@ var urgency = map[string]int{"bad": 2, "warn": 1}
 func (o overview) Late() []topic {
 	return slices.DeleteFunc(o.Sorted(), func(t topic) bool {
 		return t.Held || t.Waited() < slowAfter && t.Tone() != "bad"
+	})
+}
+
+// Paused reports whether a person has paused a lane, whose messages the longest wait leaves out.
+func (o overview) Paused() bool {
+	return slices.ContainsFunc(o.Lanes, func(l outbox.LaneState) bool {
+		return l.Reason == policy.HoldPaused
 	})
 }
 

@@ -71,7 +71,7 @@ func drillOutage(r *rig.Rig, page *browser.Page, home string) {
 		page.Visit(home)
 		return strings.Contains(page.Text(".hero"), "7 min")
 	})
-	require.Contains(page, page.Text(".attention li"), "sms is failing: 40 messages have waited since")
+	require.Contains(page, page.Text(".attention li"), "sms is failing: 40 messages are waiting, the oldest since")
 	require.Contains(page, page.Text(".attention li"), "network / 503")
 	page.Click("sms")
 	page.ClickIn("network / 503", "Retry now")
