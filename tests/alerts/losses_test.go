@@ -24,17 +24,17 @@ func outageOf(usual func() outbox.Message) func(*shop) {
 var losses = []situation{
 	{
 		name: "an outage of messages that expire", cause: outageOf(loginCode(10 * time.Minute)), lasts: 17,
-		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive + " --waiting"),
+		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: afterOutage,
 	},
 	{
 		name: "an outage of messages that are replaced", lasts: 18,
 		cause:  outageOf(func() outbox.Message { return outbox.Message{OrderingKey: "price", Replace: true} }),
-		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive + " --waiting"),
+		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: afterOutage,
 	},
 	{
 		name: "an outage of messages with one attempt", lasts: 19,
 		cause:  outageOf(func() outbox.Message { return outbox.Message{MaxAttempts: 1} }),
-		alerts: []string{"OutboxFailing", "OutboxDead"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive),
+		alerts: []string{"OutboxFailing", "OutboxDead"}, check: "failing", badge: "Failing", remedy: afterOutage,
 	},
 	{
 		name: "messages that expire in a backlog", lasts: 6, config: outbox.TopicConfig{Rate: policy.Rate{PerSecond: 0.1}},

@@ -93,7 +93,7 @@ func waits() []situation {
 				s.pass(2)
 				s.respond(failsWith(policy.CategoryNetwork))
 			},
-			alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive + " --waiting"),
+			alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: afterOutage,
 		},
 		{
 			name: "an outage with a single message", lasts: 18,
@@ -102,7 +102,7 @@ func waits() []situation {
 				s.pass(2)
 				fail(1, outbox.Message{}, policy.CategoryNetwork)(s)
 			},
-			alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: repairAnd(redrive + " --waiting"),
+			alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: afterOutage,
 		},
 	}
 	return append(all, lanes()...)
