@@ -27,6 +27,7 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 		"be76d6c": {"postgres", "mariadb", "sqlite"},
 		"4f0f208": {"postgres", "mariadb", "sqlite"},
 		"981db7b": {"postgres", "mariadb", "sqlite"},
+		"4380959": {"postgres", "mariadb", "sqlite"},
 	} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildEarlier(t, commit)
@@ -35,7 +36,7 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 				if commit != "e405c32" {
 					t.Run(engine+" rolled back", func(t *testing.T) { upgradeAndRollBack(t, program, engine) })
 				}
-				if commit == "4f0f208" || commit == "981db7b" {
+				if commit != "e405c32" && commit != "be76d6c" {
 					t.Run(engine+" with new features", func(t *testing.T) {
 						useNewFeatures(t, program, engine)
 					})
