@@ -1,7 +1,7 @@
 #!/bin/sh
 # build-command.sh vX.Y.Z DIR: builds the command of a release that scripts/release.sh has tagged in
 # this clone, and puts an archive for each platform and their checksums into DIR. PLATFORMS selects
-# others than the default ones.
+# others than the default ones. An archive has the command, its license and those of its libraries.
 #
 # It builds as a user does, with go install, so that the command knows its version.
 set -eu
@@ -25,17 +25,48 @@ export GOPROXY GOPATH="$tmp/go" GOMODCACHE="$tmp/modules" GOBIN='' GONOPROXY=$ro
 export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.$PWD.insteadOf" GIT_CONFIG_VALUE_0="https://$root"
 export GOWORK=off GOFLAGS="-modcacherw -trimpath" CGO_ENABLED=0
 
+# copy_licenses NAME DIR: copies the licenses and notices of a library into the archive.
+copy_licenses() {
+	files=$(cd "$2" && find . -name testdata -prune -o -type f ! -name '*.go' -print |
+		grep -iE '/[^/]*(licen[cs]e|copying|notice|patents)[^/]*$') || {
+		echo "build-command.sh: $1 has no license file" >&2
+		exit 1
+	}
+	echo "$files" | while read -r file; do
+		mkdir -p "$(dirname "$content/licenses/$1/$file")"
+		cat "$2/$file" >"$content/licenses/$1/$file"
+	done
+}
+
+# add_licenses PROGRAM: adds the licenses of Go and of the modules that are linked into the program.
+add_licenses() {
+	mkdir -p "$content/licenses/go"
+	cat "$(go env GOROOT)/LICENSE" >"$content/licenses/go/LICENSE"
+	go version -m "$1" >"$tmp/linked"
+	libraries=$(awk -v own="$root" '$1 == "dep" && index($2, own) != 1 { print $2 "@" $3 }' "$tmp/linked")
+	for library in $libraries; do
+		copy_licenses "${library%@*}" "$(cd "$tmp" && go list -m -f '{{.Dir}}' "$library")"
+	done
+	# The Mozilla Public License of the MySQL driver requires saying where its source is.
+	printf '%s\n' "The command contains Go's standard library and the modules below, unmodified." \
+		'"go mod download MODULE@VERSION" gets the source code of a module.' "" "$libraries" \
+		>"$content/licenses/README"
+}
+
 for platform in $platforms; do
 	os=${platform%/*} arch=${platform#*/}
 	GOOS=$os GOARCH=$arch go install -ldflags='-s -w' "$root/cmd/outbox@$release"
 	program=$(find "$GOPATH/bin" -type f)
 	archive=$builds/outbox_${release#v}_${os}_$arch
+	content=$tmp/${os}_$arch
+	add_licenses "$program"
+	cp LICENSE "$content"
+	mv "$program" "$content"
 	if [ "$os" = windows ]; then
-		zip -q -j "$archive.zip" LICENSE "$program"
+		(cd "$content" && zip -q -r "$archive.zip" LICENSE licenses outbox.exe)
 	else
-		tar -czf "$archive.tar.gz" LICENSE -C "$(dirname "$program")" outbox
+		tar -czf "$archive.tar.gz" -C "$content" LICENSE licenses outbox
 	fi
-	rm "$program"
 done
 cd "$builds"
 shasum -a 256 outbox_* >checksums.txt
