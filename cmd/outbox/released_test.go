@@ -17,10 +17,8 @@ import (
 var update = flag.Bool("update", false, "add what is new to the released command line")
 
 // TestReleasedCommandLine checks that scripts written for a release still run. testdata/released.txt
-// lists the flags of that release and the fields of its JSON. At the next release, add what is
-// new:
-//
-//	go test -run TestReleasedCommandLine . -update
+// lists the flags of that release and the fields of its JSON. Before the next release, make record
+// adds what is new.
 func TestReleasedCommandLine(t *testing.T) {
 	const released = "testdata/released.txt"
 	today := append(flags(), fields(t)...)

@@ -45,11 +45,11 @@ func readList(checkout string) (release string, excuses []excuse, err error) {
 		}
 		if match := releaseLine.FindStringSubmatch(line); match != nil && release == "" {
 			release = match[1]
-		} else if match := excuseLine.FindStringSubmatch(line); match != nil {
+		} else if match := excuseLine.FindStringSubmatch(line); match != nil && release != "" {
 			excuses = append(excuses, excuse{path.Clean(match[1]), match[2]})
 		} else {
-			return "", nil, fmt.Errorf("%s:%d: want DIRECTORY TEST wrong|promised|pins: REASON",
-				listFile, i+1)
+			return "", nil, fmt.Errorf("%s:%d: want one line with the release, and then lines like "+
+				"DIRECTORY TEST wrong|promised|pins: REASON", listFile, i+1)
 		}
 	}
 	if release == "" {
