@@ -18,6 +18,7 @@ jobs:
   release:
     runs-on: ubuntu-latest
     timeout-minutes: 45
+    environment: release # holds RELEASE_KEY, if main is protected
     env:
       VERSION: ${{ inputs.version }}
       GH_TOKEN: ${{ github.token }}
@@ -25,6 +26,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the earlier tags
+          # Unlike the workflow's token, a deploy key can bypass a ruleset. Without the secret, git
+          # uses the token.
+          ssh-key: ${{ secrets.RELEASE_KEY }}
       - uses: actions/setup-go@v6
         with:
           go-version: stable
