@@ -101,9 +101,23 @@ func (d draw) contest() contest {
 type condition struct {
 	sql  string
 	args []any
+
+	either []string // if the clock or chance takes part, the conditions that sql may amount to
 }
 
-func where(sql string, args ...any) condition { return condition{sql, args} }
+func where(sql string, args ...any) condition { return condition{sql: sql, args: args} }
+
+// volatile returns a condition of MySQL that often selects other rows in each statement.
+func (d draw) volatile() condition {
+	const parity = "UNIX_TIMESTAMP(NOW(6)) * 1000000 % 2"
+	c, term, value := where("stock > ?", d.IntN(3)), "id %% 2 = %s", parity
+	if d.one(2) {
+		c = pick(d, c, where(unsold), where("id IN (SELECT item_id FROM sales)"))
+		term, value = fmt.Sprint("(id <> ", 1+d.IntN(5), " OR %s)"), "RAND() < 0.5"
+	}
+	with := func(value string) string { return c.sql + " AND " + fmt.Sprintf(term, value) }
+	return condition{with(value), c.args, []string{with("0"), with("1")}}
+}
 
 // onRow returns a condition that reads only the item.
 func (d draw) onRow() condition {
@@ -159,7 +173,11 @@ func TestRandomRivals(t *testing.T) {
 			seeds = 30
 		}
 		ran := eachSeed(p.t, seeds, func(seed uint64) {
-			c := draw{Rand: rand.New(rand.NewPCG(seed, 3))}.contest()
+			d := draw{Rand: rand.New(rand.NewPCG(seed, 3))}
+			c := d.contest()
+			if p.declared.Name() == "mysql" && d.one(5) { // these take more steps
+				c.condition, c.step = d.volatile(), 1+d.IntN(20)
+			}
 			p.apart(fmt.Sprint("seed ", seed), func(p *pair) {
 				if !p.sameAgainstRival(c) {
 					conflicts++
@@ -189,7 +207,7 @@ func (p *pair) sameAgainstRival(c contest) (compared bool) {
 	}
 	var want []string
 	var plain []sent
-	for _, c.timing = range explanations[c.timing] {
+	for _, c := range c.equivalents() {
 		o, statements := p.contend(p.plain, c)
 		if conflict.MatchString(o.Err) && o.Err != got.Err { // as if the application had retried
 			retry := c
@@ -202,8 +220,24 @@ func (p *pair) sameAgainstRival(c contest) (compared bool) {
 		require.Contains(p.t, want, fmt.Sprint(got), "the outcome of %s", name)
 	}
 	require.ElementsMatch(p.t, c.changes(got.Items), messages, "the messages of %s", name)
-	requireWholeConditions(p.t, name, plain, declared)
+	if c.condition.either == nil { // otherwise only the lock has the condition
+		requireWholeConditions(p.t, name, plain, declared)
+	}
 	return compared
+}
+
+// equivalents returns the contests without the plugin whose results are right for c with it.
+func (c contest) equivalents() (all []contest) {
+	conditions := c.condition.either
+	if conditions == nil {
+		conditions = []string{c.condition.sql}
+	}
+	for _, c.timing = range explanations[c.timing] {
+		for _, c.condition.sql = range conditions {
+			all = append(all, c)
+		}
+	}
+	return all
 }
 
 // changes returns the messages that belong to the items after a contest.
