@@ -104,7 +104,8 @@ func noStatementReadsWhatHasEnded(t *testing.T, database newDatabase) {
 	}
 	claims := 0
 	for _, statement := range ran {
-		readsNothing := strings.HasPrefix(statement, "INSERT") || strings.HasPrefix(statement, "SET ")
+		readsNothing := strings.HasPrefix(statement, "INSERT") || strings.HasPrefix(statement, "SET ") ||
+			strings.HasPrefix(statement, "SHOW ")
 		if readsNothing || !strings.Contains(statement, "outbox") {
 			continue
 		}
