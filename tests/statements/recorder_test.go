@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"regexp"
 	"slices"
 	"sync"
 	"testing"
@@ -39,7 +40,11 @@ func (r *recorder) Connect(context.Context) (driver.Conn, error) {
 	return recorded{conn.(fullConn), r}, nil
 }
 
+// lockWait matches a hint whose value depends on how fast the test runs.
+var lockWait = regexp.MustCompile(`SET_VAR\(lock_wait_timeout=\d+\)`)
+
 func (r *recorder) add(statement string) {
+	statement = lockWait.ReplaceAllString(statement, "SET_VAR(lock_wait_timeout=N)")
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !slices.Contains(r.sent, statement) {

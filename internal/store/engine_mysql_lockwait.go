@@ -1,0 +1,44 @@
+package store
+
+import (
+	"fmt"
+
+	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
+)
+
+// MySQL lets a statement wait for a table lock for a year, and does not notice that its client has
+// given up. While a backup holds LOCK TABLES, every write that a processor repeats would leave a
+// connection behind, until the server has none left. So these writes tell the server their
+// deadline. MariaDB ends such a wait by itself.
+const (
+	// These are additions to mysqlEndSoon and mysqlEndAsBefore.
+	mysqlWaitLess = `, @outbox_wait = @@lock_wait_timeout,
+	SESSION lock_wait_timeout = CAST(least(@@lock_wait_timeout, %d) AS UNSIGNED)`
+	mysqlWaitAsBefore = `, lock_wait_timeout = @outbox_wait`
+
+	// mysqlWaitLessOnce is for a statement outside the transactions of mysqlTransaction.
+	mysqlWaitLessOnce = `/*+ SET_VAR(lock_wait_timeout=%d) */`
+)
+
+// untilDeadline makes a SELECT or an UPDATE stop waiting for a table lock after the deadline of its
+// context, if the engine needs to be told so.
+func (s *Store) untilDeadline(query *gorm.DB) *gorm.DB {
+	left, ok := secondsLeft(query.Statement.Context)
+	if _, needed := s.engine.(mysql); !needed || !ok {
+		return query
+	}
+	return query.Clauses(optimizerHint{clause.Expr{SQL: fmt.Sprintf(mysqlWaitLessOnce, left)}})
+}
+
+// optimizerHint is a comment that follows the word SELECT or UPDATE.
+type optimizerHint struct{ clause.Expr }
+
+// ModifyStatement implements gorm.StatementModifier.
+func (h optimizerHint) ModifyStatement(statement *gorm.Statement) {
+	for _, name := range []string{"SELECT", "UPDATE"} {
+		c := statement.Clauses[name]
+		c.AfterNameExpression = h.Expr
+		statement.Clauses[name] = c
+	}
+}
