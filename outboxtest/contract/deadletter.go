@@ -160,7 +160,7 @@ func checkDeadLetterFails(t *testing.T, db *gorm.DB) {
 func changeHandlers(t *testing.T, db *gorm.DB, v values) {
 	t.Helper()
 	handlers := table.Plain(db).Table(table.Locate(db, outbox.Plugin{}).Table + "_handlers")
-	require.NoError(t, handlers.Where("1 = 1").UpdateColumns(map[string]any(v)).Error)
+	require.NoError(t, handlers.Where("1 = 1").UpdateColumns(v.on(db)).Error)
 }
 
 func checkDeadLetterShared(t *testing.T, db *gorm.DB) {

@@ -305,7 +305,8 @@ func elapseRate(t *testing.T, db *gorm.DB, d time.Duration) {
 	require.NoError(t, lanes.Find(&found).Error)
 	for _, l := range found {
 		lane := table.Plain(db).Table(table.Locate(db, outbox.Plugin{}).Table+"_lanes").Where("tenant_id = ?", l.TenantID)
-		require.NoError(t, lane.UpdateColumn("refilled_at", l.RefilledAt.Add(-d).UTC()).Error)
+		earlier := table.Scanned(db, l.RefilledAt).Add(-d).UTC()
+		require.NoError(t, lane.UpdateColumn("refilled_at", table.Param(db, earlier)).Error)
 	}
 }
 
