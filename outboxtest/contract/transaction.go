@@ -205,13 +205,16 @@ func enqueueIn(t *testing.T, tx *gorm.DB, m outbox.Message) outbox.Receipt {
 
 func checkHook(t *testing.T, db *gorm.DB) {
 	installInShop(t, db)
-	db = db.Session(&gorm.Session{})
-	db.SkipDefaultTransaction = false // db is a copy; the hook needs a transaction
-
-	require.NoError(t, db.Create(&shopSale{ID: 1, Message: mail("one")}).Error)
-	require.NoError(t, db.Create([]*shopSale{{ID: 2, Message: mail("two")}, {ID: 3, Message: mail("three")}}).Error)
-	require.ErrorIs(t, db.Create(&shopSale{ID: 4, Message: mail("four"), Then: errTest}).Error, errTest)
-	require.ErrorIs(t, db.Create(&shopSale{ID: 5}).Error, outbox.ErrInvalid)
+	create := func(sales any) error {
+		if db.SkipDefaultTransaction { // the hook needs a transaction
+			return db.Transaction(func(tx *gorm.DB) error { return tx.Create(sales).Error })
+		}
+		return db.Create(sales).Error
+	}
+	require.NoError(t, create(&shopSale{ID: 1, Message: mail("one")}))
+	require.NoError(t, create([]*shopSale{{ID: 2, Message: mail("two")}, {ID: 3, Message: mail("three")}}))
+	require.ErrorIs(t, create(&shopSale{ID: 4, Message: mail("four"), Then: errTest}), errTest)
+	require.ErrorIs(t, create(&shopSale{ID: 5}), outbox.ErrInvalid)
 	require.ErrorIs(t, db.Transaction(func(tx *gorm.DB) error {
 		require.NoError(t, tx.Create(&shopSale{ID: 6, Message: mail("six")}).Error)
 		return errTest

@@ -12,3 +12,9 @@ import (
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
 func TestContractOnMariaDB(t *testing.T) { rig.Contract(t, rig.MariaDB, gorm.Config{}) }
+
+func TestContractOnMariaDBWithUnusualSettings(t *testing.T) {
+	rig.UnusualContract(t, func(t testing.TB) gorm.Dialector {
+		return rig.UnusualMySQL(t, rig.MariaDBDSN(t))
+	})
+}

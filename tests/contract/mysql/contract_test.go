@@ -12,3 +12,9 @@ import (
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
 func TestContractOnMySQL(t *testing.T) { rig.Contract(t, rig.MySQL, gorm.Config{}) }
+
+func TestContractOnMySQLWithUnusualSettings(t *testing.T) {
+	rig.UnusualContract(t, func(t testing.TB) gorm.Dialector {
+		return rig.UnusualMySQL(t, rig.MySQLDSN(t))
+	})
+}
