@@ -90,5 +90,7 @@ func (a *authenticator) begin(w http.ResponseWriter) {
 	header.Set("Cache-Control", "no-store")
 	header.Set("Referrer-Policy", "no-referrer")
 	header.Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = io.WriteString(w, `<!doctype html><title>Outbox</title><a href="./">Open the outbox</a>`)
+	// Without an icon, a browser asks for /favicon.ico unless it has left the page by then.
+	_, _ = io.WriteString(w, `<!doctype html><title>Outbox</title><link rel="icon" href="data:,">`+
+		`<a href="./">Open the outbox</a>`)
 }
