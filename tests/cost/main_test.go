@@ -1,6 +1,7 @@
 // Package cost checks that what a call reads does not grow with the outbox. It runs every exported
 // function that uses the database, and every page of the dashboard, on two databases of which one
-// is ten times as large, and compares the rows that the server has read.
+// is ten times as large, and compares the rows that the server has read. On PostgreSQL, it
+// does so once more with the plans that the calls get when they are repeated.
 //
 // Run it with -v to see the numbers.
 package cost

@@ -35,6 +35,12 @@ func byKey(r record) outbox.Filter       { return outbox.Filter{IdempotencyKey: 
 func byMessage(r record) outbox.Filter   { return outbox.Filter{MessageID: r.MessageID} }
 func byRecipient(r record) outbox.Filter { return outbox.Filter{Recipient: r.Recipient} }
 
+func byKeyInPeriod(r record) outbox.Filter {
+	f := byKey(r)
+	f.EnqueuedFrom, f.EnqueuedTo = time.Now().Add(-month), time.Now()
+	return f
+}
+
 func withStatus(statuses ...outbox.Status) outbox.Filter { return outbox.Filter{Statuses: statuses} }
 
 // The results of a call are checked, because one that finds nothing may read nothing.
