@@ -1,9 +1,12 @@
 package worker
 
 import (
+	"context"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/sleep"
 	"github.com/gorm-outbox/outbox/internal/store"
 )
 
@@ -18,11 +21,17 @@ type unconfirmed struct {
 }
 
 // maxUnconfirmed limits the list of unconfirmed claims. It keeps the first ones of an outage,
-// because the later ones have probably not reached the database.
+// because the later ones have probably not reached the database. A claim that was looked for in
+// vain makes room for a new one.
 const maxUnconfirmed = 10
 
-// takeBackWait is the time between the first two tries to take a claim back. It doubles.
+// takeBackWait is the time between two tries to take a claim back. It doubles after each try that
+// finds no record.
 const takeBackWait = time.Second
+
+// cancelWait is how long the driver's cancellation of a statement may take to reach the server. A
+// commit that waits for a standby becomes visible only then.
+const cancelWait = 100 * time.Millisecond
 
 // unconfirmedClaims are the unconfirmed claims of a pool.
 type unconfirmedClaims struct {
@@ -34,8 +43,14 @@ type unconfirmedClaims struct {
 func (u *unconfirmedClaims) add(c unconfirmed) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.all) < maxUnconfirmed && c.next.Before(c.leased) {
+	if !c.next.Before(c.leased) {
+		return
+	}
+	missedMoreOften := func(other unconfirmed) bool { return other.wait > c.wait }
+	if len(u.all) < maxUnconfirmed {
 		u.all = append(u.all, c)
+	} else if i := slices.IndexFunc(u.all, missedMoreOften); i >= 0 {
+		u.all[i] = c
 	}
 }
 
@@ -51,4 +66,43 @@ func (u *unconfirmedClaims) due() (c unconfirmed, found bool) {
 		}
 	}
 	return unconfirmed{}, false
+}
+
+// abandon notes a claim that has failed, and tries to take it back before the next one. If commits
+// succeed only after their timeout, every claim would otherwise use up an attempt of its records.
+func (c *claimer) abandon(ctx context.Context, u unconfirmed, timedOut bool) {
+	u.next, u.wait = time.Now(), takeBackWait
+	c.pool.unconfirmed.add(u)
+	if timedOut {
+		c.pool.tooSlow(u.Limit)
+		sleep.For(ctx, cancelWait)
+	}
+	c.takeBack(ctx)
+}
+
+// takeBack releases the records that unconfirmed claims have leased, so that they neither wait for
+// their leases to expire nor lose an attempt. It reports whether there were any.
+func (c *claimer) takeBack(ctx context.Context) (found bool) {
+	for ctx.Err() == nil {
+		u, due := c.pool.unconfirmed.due()
+		if !due {
+			break
+		}
+		statement, cancel := c.shared.statementContext(ctx)
+		released, err := c.shared.store.TakeBack(statement, u.ClaimRequest, u.ordered)
+		cancel()
+		c.shared.outage.done("take back", err)
+		found = found || released > 0
+		if released == 0 {
+			u.next = time.Now().Add(u.wait)
+			if err == nil { // an outage must not put off the try that follows it
+				u.wait *= 2
+			}
+			c.pool.unconfirmed.add(u)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return found
 }
