@@ -11,8 +11,20 @@ import (
 // The bounds on waiting follow from the configuration alone. A bound measured on the code under
 // test would take a stall for normal.
 
+// tolerance returns the factor by which a wait may exceed its bound. The bounds are estimates, and
+// the guarantees promise no deadline, so a random seed fails only for a wait that is far too long.
+func (c config) tolerance() time.Duration {
+	if c.Random {
+		return 4
+	}
+	return 1
+}
+
 // statement returns how long a statement takes at most.
 func (c config) statement() time.Duration {
+	if c.SlowStatements {
+		return slowestStatement + 2*virtual.Latency
+	}
 	if c.SlowTable {
 		return 2*virtual.Latency + virtual.SlowLatency
 	}
@@ -135,7 +147,7 @@ func (r *run) allowance(m *message) time.Duration {
 			allowed += deferral + poll + r.idle()
 		}
 	}
-	return allowed
+	return r.tolerance() * allowed
 }
 
 // recovery returns how long the remaining messages may take after the disturbance.

@@ -84,6 +84,7 @@ var disturbances = []disturbance{
 	{name: "redrive", begin: rejectHalf, during: redriveSlowly, remove: redrive, queues: always, lag: redriveTime},
 	{name: "late commit", adjust: longDrain, focus: func(*config) {}, begin: flood, during: commitLate, queues: always},
 	outage, requestLimit, accountFault, hangingMessages, failingMajority,
+	slowStatements, stalledCommits, brokenReplica, plainErrors,
 }
 
 func always(config) bool { return true }
@@ -116,6 +117,7 @@ func (r *run) repair() {
 	r.locked(func() {
 		r.refusal, r.callError, r.outage = nil, nil, nil
 		r.toLose, r.pausedSince = 0, time.Time{}
+		r.broken = nil
 	})
 }
 

@@ -85,6 +85,7 @@ type provider struct {
 	refusal     error     // the result of each bad message
 	callError   error     // the result of a call with a bad message
 	outage      error     // the result of every call for the topic
+	broken      *process  // whose calls for the topic all fail
 	toLose      int       // how many more responses to lose
 	pausedSince time.Time // of the bad messages
 }
@@ -116,7 +117,9 @@ func (p *provider) before(_ context.Context, d outbox.Delivery) outbox.Decision 
 var errPanic = errors.New("the payload is poison")
 
 // call takes effect at once, and returns after the CallTime.
-func (p *provider) call(ctx context.Context, ds []outbox.Delivery) (results []outbox.BatchResult, err error) {
+func (p *provider) call(
+	ctx context.Context, from *process, ds []outbox.Delivery,
+) (results []outbox.BatchResult, err error) {
 	ms := make([]*message, len(ds))
 	p.locked(func() {
 		for i, d := range ds {
@@ -135,7 +138,7 @@ func (p *provider) call(ctx context.Context, ds []outbox.Delivery) (results []ou
 		if len(ds) > max(p.Batch, 1) {
 			p.problem("batch: a call has %d messages", len(ds))
 		}
-		results, err = p.answer(ms, outbox.BatchKey(ds))
+		results, err = p.answer(from, ms, outbox.BatchKey(ds))
 		trace(p.t, "call of %v: %v %v", ms, results, err)
 		perishes := slices.ContainsFunc(ms, func(m *message) bool { return m.trait == perishable })
 		for i, m := range ms {
@@ -171,9 +174,9 @@ var (
 )
 
 // answer decides the outcome of a call, and delivers the messages that it accepts.
-func (p *provider) answer(ms []*message, key string) ([]outbox.BatchResult, error) {
+func (p *provider) answer(from *process, ms []*message, key string) ([]outbox.BatchResult, error) {
 	if ms[0].Topic == topic {
-		if err := p.unavailable(); err != nil {
+		if err := p.unavailable(from); err != nil {
 			return nil, err
 		}
 	}
@@ -203,7 +206,10 @@ func (p *provider) answer(ms []*message, key string) ([]outbox.BatchResult, erro
 }
 
 // unavailable returns the error of a call that the provider does not look at.
-func (p *provider) unavailable() error {
+func (p *provider) unavailable(from *process) error {
+	if from == p.broken {
+		return errDown
+	}
 	if p.outage != nil || p.Requests == 0 {
 		return p.outage
 	}

@@ -121,6 +121,9 @@ func (r *run) work(ctx context.Context, p *process, cfg outbox.ProcessorConfig) 
 		return false
 	}
 	totals := processor.Totals()
+	if r.StalledCommits {
+		return assert.NoError(r.t, err)
+	}
 	return assert.NoError(r.t, err) && assert.Zero(r.t, totals.Lost+totals.Errors, "%v", totals)
 }
 
@@ -132,7 +135,7 @@ func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
 		p.calls.Add(1)
 		r.countSending(p, ds, 1)
 		defer r.countSending(p, ds, -1)
-		return r.call(ctx, ds)
+		return r.call(ctx, p, ds)
 	}
 	single := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
 		results, err := send(ctx, []outbox.Delivery{d})
@@ -239,6 +242,9 @@ func (r *run) wave(wave int) []*message {
 			m.Topic, m.trait = otherTopic, plain
 		}
 		if !r.Before && (m.trait == deferred || m.trait == unwanted) {
+			m.trait = plain
+		}
+		if r.SlowStatements && m.trait == perishable { // it would expire during its claim
 			m.trait = plain
 		}
 		if m.trait == perishable {
