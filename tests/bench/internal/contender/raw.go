@@ -34,7 +34,7 @@ var limits = []Definition{
 // rawInGORM is the least that a message can add to a transaction of GORM, if its id is returned.
 var rawInGORM = Definition{
 	Name: "raw-gorm", About: "the insert of raw-lease through database/sql, returning the id",
-	Cases: []string{"A"},
+	Cases: []string{"A", "L", "net-L"},
 	Open: func(ctx context.Context, o Options) (Contender, error) {
 		app, err := openApp(o)
 		if err != nil {

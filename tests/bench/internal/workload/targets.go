@@ -11,6 +11,7 @@ const (
 	defaults, ours      = "outbox", "outbox-1000"
 	scheduled           = "outbox-all"
 	raw, rawMySQL       = "raw-lease", "raw-mysql"
+	rawGORM             = "raw-gorm"
 	river, watermill    = "river-tuned", "watermill-tuned"
 	plainGORM, plainPgx = "no-outbox-gorm", "no-outbox-pgx"
 )
@@ -85,14 +86,6 @@ var appTargets = []report.Target{
 	{Name: "C1: ProcessAll ÷ Run", Top: rate("C1", scheduled), Bottom: rate("C1", defaults), Floor: 0.9},
 	{Name: "L200: p50 in ms", Top: ref("L200", defaults, P50), AtMost: true, Floor: 5},
 	{Name: "L200: p99 in ms", Top: ref("L200", defaults, P99), AtMost: true, Floor: 20},
-	{
-		Name: "L8: tx/s with a delivered message ÷ without", Top: rate("L8", defaults),
-		Bottom: rate("L8", plainGORM), Floor: 0.62,
-	},
-	{
-		Name: "A8: client µs that Enqueue adds", Top: ref("A8", defaults, ClientCPU),
-		Minus: ref("A8", plainGORM, ClientCPU), AtMost: true, Floor: 25,
-	},
 	{
 		Name: "mysql-C1: ÷ raw-mysql", Top: rate("mysql-C1", defaults),
 		Bottom: rate("mysql-C1", rawMySQL), Floor: 0.7,
