@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/outboxtest/internal/table"
 	"github.com/stretchr/testify/require"
@@ -22,8 +23,22 @@ var schemaChecks = []check{
 	{"can be made by hand", checkMigrationSQL},
 	{"keeps what is there", checkMigrateKeeps},
 	{"gains the columns that it lacks", checkMigrateUpgrades},
+	{"can be checked for obstacles", checkObstacles},
 	{"has two outboxes side by side", checkTwoOutboxes},
 	{"has one outbox under any name", checkOnlyOutbox},
+}
+
+// checkObstacles runs the queries behind the warnings of NewProcessor, which ignores their errors.
+func checkObstacles(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	enqueue(t, db, mail("one"))
+	p := table.Locate(db, outbox.Plugin{})
+	s, err := store.New(db.Name(), store.Options{
+		Table: p.Table, TenantName: p.Tenant.Name, TenantType: "text", Record: outbox.Record{},
+	})
+	require.NoError(t, err)
+	_, err = s.FindObstacles(db)
+	require.NoError(t, err)
 }
 
 // indexes are the suffixes of the index names of an outbox on every engine.
