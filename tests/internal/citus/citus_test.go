@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// These are shortened from statements of release 0.2 that had to change to run on Citus 14.0.1.
+// These are shortened from statements that had to change to run on Citus 14.0.1.
 var refusedByCitus = map[string]string{
 	`UPDATE "outbox" SET status = CASE WHEN (attempts < max_attempts AND (expires_at IS NULL
 		OR expires_at > statement_timestamp())) THEN 'processing' ELSE 'failed' END`: "the clock in CASE",
@@ -34,6 +34,13 @@ var refusedByCitus = map[string]string{
 
 	`INSERT INTO "outbox_lanes" AS l (topic) SELECT $1 ON CONFLICT (topic, tenant_id) DO UPDATE
 		SET tokens = l.tokens + CAST($2 AS double precision)`: "a parameter after DO UPDATE",
+
+	`UPDATE "outbox" AS r SET due_at = held.until FROM (SELECT id, until FROM "outbox" WHERE id = ANY(ARRAY(
+		SELECT id FROM "outbox" WHERE due_at <= statement_timestamp()
+		ORDER BY due_at, id LIMIT (SELECT CAST($2 AS integer)))) FOR UPDATE) AS held`: "a subquery as the LIMIT",
+
+	`SELECT 'behind' WHERE NOT EXISTS (SELECT FROM pg_extension WHERE extname = 'citus')
+		AND 0 < (SELECT max(id) FROM "outbox")`: "a subquery without columns",
 }
 
 var refusedByTheRules = map[string]string{
@@ -50,6 +57,7 @@ var refusedByTheRules = map[string]string{
 	`INSERT INTO t (a) VALUES ((SELECT now()))`:                               "a subquery in INSERT",
 	`INSERT INTO t (a) VALUES (1) RETURNING set_config('a', '', true)`:        "set_config is not known",
 	`INSERT INTO t SELECT 1 ON CONFLICT (a) DO UPDATE SET a = (SELECT now())`: "a subquery after DO UPDATE",
+	`DELETE FROM t WHERE id IN (SELECT id FROM t OFFSET (SELECT 1))`:          "LIMIT or OFFSET",
 	`ALTER TABLE t DROP CONSTRAINT c, ADD CONSTRAINT c CHECK (a > 0)`:         "other subcommands",
 }
 
@@ -65,6 +73,9 @@ func TestRefusal(t *testing.T) {
 		`UPDATE t SET a = coalesce(a, 'now()') /* CASE now() */`,
 		`INSERT INTO t (a) VALUES (coalesce($1, now())) ON CONFLICT (a) DO UPDATE SET a = excluded.a`,
 		`SELECT CASE a WHEN now() THEN random() END FROM t FOR UPDATE`,
+		`SELECT id FROM "t" WHERE EXISTS (SELECT FROM "u") LIMIT (SELECT 1)`,
+		`SELECT 1 FROM pg_class WHERE EXISTS (SELECT FROM pg_extension)`,
+		`SELECT id FROM "t" WHERE EXISTS (SELECT 1 FROM pg_extension)`,
 		`ALTER TABLE t ADD CONSTRAINT c CHECK (a IN (1, 2))`,
 	} {
 		assert.NoError(t, Refusal(statement), statement)

@@ -23,8 +23,8 @@ var (
 
 	// keywords are the words that are neither functions nor columns. Each ends an operand.
 	keywords = strings.Fields(`all and any array as between by conflict delete distinct do else exists
-		for from in insert into is join lateral like limit materialized not on or returning select set
-		then union update using values when where with`)
+		for from in insert into is join lateral like limit materialized not offset on or returning
+		select set then union update using values when where with`)
 )
 
 func parse(statement string) terms {
@@ -90,6 +90,22 @@ func (l terms) cut(words ...string) (before, after terms) {
 // contains reports whether a term at any depth matches.
 func (l terms) contains(match func(term) bool) bool {
 	return slices.ContainsFunc(l, func(t term) bool { return match(t) || t.inside.contains(match) })
+}
+
+// follows reports whether a term that matches comes right after one of the words, at any depth.
+func (l terms) follows(match func(term) bool, words ...string) bool {
+	for i, t := range l {
+		if i > 0 && l[i-1].is(words...) && match(t) || t.inside.follows(match, words...) {
+			return true
+		}
+	}
+	return false
+}
+
+// reads reports whether the terms name a table that begins with a prefix.
+func (l terms) reads(prefix string) bool {
+	table := func(t term) bool { return !t.call && strings.HasPrefix(t.text, prefix) }
+	return l.follows(table, "from", "join", "update", "into")
 }
 
 // containsDirectly is like contains, but does not look into subqueries.
