@@ -6,6 +6,7 @@ package citus
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -26,7 +27,13 @@ const instructions = `These tests need a cluster of Citus 12 or later, and do no
 The database must have the extension citus, and the user must be allowed to create schemas.
 Each check creates a distributed schema named outbox_test_… and drops it afterwards.`
 
-func TestContractOnCitus(t *testing.T) {
+// cluster is the Citus cluster of OUTBOX_CITUS_DSN.
+type cluster struct {
+	config *pgx.ConnConfig
+	admin  *gorm.DB
+}
+
+func connect(t *testing.T) cluster {
 	dsn := os.Getenv("OUTBOX_CITUS_DSN")
 	if dsn == "" {
 		t.Fatalf("OUTBOX_CITUS_DSN is not set. %s", instructions)
@@ -41,16 +48,33 @@ func TestContractOnCitus(t *testing.T) {
 	if group != 0 {
 		t.Fatalf("The server is a worker node, not the coordinator. %s", instructions)
 	}
+	return cluster{config, admin}
+}
+
+// createSchema creates a distributed schema, which is dropped with the test.
+func (c cluster) createSchema(t testing.TB) string {
+	schema := "outbox_test_" + strings.ToLower(rand.Text())
+	rig.Exec(t, c.admin, "CREATE SCHEMA "+schema)
+	t.Cleanup(func() { rig.Exec(t, c.admin, "DROP SCHEMA "+schema+" CASCADE") })
+	rig.Exec(t, c.admin, fmt.Sprintf("SELECT citus_schema_distribute('%s')", schema))
+	return schema
+}
+
+// settings are the settings of a session.
+type settings map[string]string
+
+func (c cluster) open(s settings) gorm.Dialector {
+	own := c.config.Copy()
+	maps.Copy(own.RuntimeParams, s)
+	return postgres.New(postgres.Config{Conn: stdlib.OpenDB(*own)})
+}
+
+func TestContractOnCitus(t *testing.T) {
+	c := connect(t)
 	rig.Contract(t, func(t testing.TB) gorm.Dialector {
 		if citus.IsUpsertCheck(t.Name()) {
 			t.Skip("Citus does not support upserts of models that declare messages")
 		}
-		schema := "outbox_test_" + strings.ToLower(rand.Text())
-		rig.Exec(t, admin, "CREATE SCHEMA "+schema)
-		t.Cleanup(func() { rig.Exec(t, admin, "DROP SCHEMA "+schema+" CASCADE") })
-		rig.Exec(t, admin, fmt.Sprintf("SELECT citus_schema_distribute('%s')", schema))
-		own := config.Copy()
-		own.RuntimeParams["search_path"] = schema
-		return postgres.New(postgres.Config{Conn: stdlib.OpenDB(*own)})
+		return c.open(settings{"search_path": c.createSchema(t)})
 	}, gorm.Config{})
 }
