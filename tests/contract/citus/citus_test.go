@@ -24,8 +24,8 @@ const instructions = `These tests need a cluster of Citus 12 or later, and do no
 
 	make test-citus OUTBOX_CITUS_DSN=postgres://user:password@coordinator:5432/database
 
-The database must have the extension citus, and the user must be allowed to create schemas.
-Each check creates a distributed schema named outbox_test_… and drops it afterwards.`
+The database must have the extension citus, and the user must be allowed to create schemas and
+roles. Each check creates a distributed schema named outbox_test_… and drops it afterwards.`
 
 // cluster is the Citus cluster of OUTBOX_CITUS_DSN.
 type cluster struct {
