@@ -9,6 +9,10 @@ import (
 // Rate limits how fast a topic's deliveries start across all processes. It is a token bucket:
 // tokens accrue at PerSecond up to Burst, and each message takes one. The zero value means no
 // limit.
+//
+// Messages take their tokens when they are claimed, so after the senders have stalled, a few more
+// than Burst can start together. A crash loses the tokens of the claimed messages. Retries and
+// throttled calls take tokens too, so leave room for them if Burst is a quota.
 type Rate struct {
 	// PerSecond is the rate, from 0.001 to 1,000,000. Zero means no limit.
 	PerSecond float64
