@@ -68,8 +68,8 @@ func TestMigrationFilesHaveTheCurrentTime(t *testing.T) {
 		files, err := migrationDir{golangMigrate: dir}.write([]string{"first", "second"})
 		require.NoError(t, err)
 		require.Equal(t, []string{
-			filepath.Join(dir, "20000101000000_outbox.up.sql"),
-			filepath.Join(dir, "20000101000001_outbox.up.sql"),
+			filepath.Join(dir, "19991231235958_outbox.up.sql"),
+			filepath.Join(dir, "19991231235959_outbox.up.sql"),
 		}, files)
 	})
 }

@@ -40,8 +40,10 @@ func (d migrationDir) write(steps []string) (files []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// The last file stays before the present, which the application's next migration may take.
+	start := time.Now().Add(-time.Duration(len(steps)) * time.Second)
 	for _, step := range steps {
-		version = nextVersion(version, time.Now())
+		version = nextVersion(version, start)
 		name := version + "_outbox.up.sql"
 		if d.goose != "" {
 			name, step = version+"_outbox.sql", forGoose(step)
@@ -77,12 +79,12 @@ func lastVersion(dir string) (string, error) {
 }
 
 // nextVersion counts on in the same format: a timestamp, or a number of the same width. A
-// timestamp is not in the past, because golang-migrate skips a file that is older than one that it
-// has applied, which another branch may have added.
-func nextVersion(version string, now time.Time) string {
+// timestamp is not before earliest, because golang-migrate skips a file that is older than one that
+// it has applied, which another branch may have added.
+func nextVersion(version string, earliest time.Time) string {
 	const timestamp = "20060102150405"
 	if at, err := time.Parse(timestamp, version); err == nil {
-		return max(at.Add(time.Second).Format(timestamp), now.UTC().Format(timestamp))
+		return max(at.Add(time.Second).Format(timestamp), earliest.UTC().Format(timestamp))
 	}
 	n, _ := strconv.ParseUint(version, 10, 64)
 	return fmt.Sprintf("%0*d", len(version), n+1)
