@@ -107,16 +107,30 @@ type condition struct {
 
 func where(sql string, args ...any) condition { return condition{sql: sql, args: args} }
 
-// volatile returns a condition of MySQL that often selects other rows in each statement.
-func (d draw) volatile() condition {
-	const parity = "UNIX_TIMESTAMP(NOW(6)) * 1000000 % 2"
-	c, term, value := where("stock > ?", d.IntN(3)), "id %% 2 = %s", parity
-	if d.one(2) {
-		c = pick(d, c, where(unsold), where("id IN (SELECT item_id FROM sales)"))
-		term, value = fmt.Sprint("(id <> ", 1+d.IntN(5), " OR %s)"), "RAND() < 0.5"
+// A condition on the clock names the time of its write, after which the first items expire in turn.
+const (
+	writeTime   = "{now}"
+	expiryEvery = 40 * time.Millisecond
+)
+
+// onClock returns a condition of MySQL that loses a row between each lock and its write.
+func (d draw) onClock() condition {
+	const format = "id <= 4 AND %s OR id > 4 AND stock > ?"
+	current := fmt.Sprint(writeTime, " + id * ", expiryEvery.Seconds(), " > UNIX_TIMESTAMP(NOW(6))")
+	c := where(fmt.Sprintf(format, current), d.IntN(3))
+	for expired := range 5 {
+		c.either = append(c.either, fmt.Sprintf(format, fmt.Sprint("id > ", expired)))
 	}
-	with := func(value string) string { return c.sql + " AND " + fmt.Sprintf(term, value) }
-	return condition{with(value), c.args, []string{with("0"), with("1")}}
+	return c
+}
+
+// onChance returns a condition of MySQL that selects one item by chance.
+func (d draw) onChance() condition {
+	c := pick(d, where("stock > ?", d.IntN(3)), where(unsold), where("id IN (SELECT item_id FROM sales)"))
+	format := fmt.Sprint(c.sql, " AND (id <> ", 1+d.IntN(5), " OR %s)")
+	c.sql = fmt.Sprintf(format, "RAND() < 0.5")
+	c.either = []string{fmt.Sprintf(format, "TRUE"), fmt.Sprintf(format, "FALSE")}
+	return c
 }
 
 // onRow returns a condition that reads only the item.
@@ -176,7 +190,7 @@ func TestRandomRivals(t *testing.T) {
 			d := draw{Rand: rand.New(rand.NewPCG(seed, 3))}
 			c := d.contest()
 			if p.declared.Name() == "mysql" && d.one(5) { // these take more steps
-				c.condition, c.step = d.volatile(), 1+d.IntN(20)
+				c.condition, c.step = pick(d, d.onClock, d.onChance, d.onChance)(), 1+d.IntN(20)
 			}
 			p.apart(fmt.Sprint("seed ", seed), func(p *pair) {
 				if !p.sameAgainstRival(c) {
@@ -278,7 +292,7 @@ func (p *pair) contend(db *gorm.DB, c contest) (o outcome, statements []sent) {
 	rival := func() { rivalErr = other.Exec(c.rival).Error }
 	write := func(before func(int, sent)) {
 		var result *gorm.DB
-		statements = p.spies[db].watch(before, func() { result = c.write(tx) })
+		statements = p.spies[db].watch(c.expiring(before), func() { result = c.write(tx) })
 		if tx != db && result.Error == nil {
 			result.Error = tx.Commit().Error
 		} else if tx != db {
@@ -317,8 +331,21 @@ func (p *pair) contend(db *gorm.DB, c contest) (o outcome, statements []sent) {
 	return o, statements
 }
 
+// expiring extends a function of spy.watch, so that an item expires before each write.
+func (c contest) expiring(before func(int, sent)) func(int, sent) {
+	return func(n int, next sent) {
+		if before != nil {
+			before(n, next)
+		}
+		if strings.Contains(c.condition.sql, writeTime) && writes.MatchString(next.sql) {
+			rig.Pass(expiryEvery)
+		}
+	}
+}
+
 func (c contest) write(tx *gorm.DB) *gorm.DB {
-	tx = tx.Where(c.condition.sql, c.condition.args...)
+	now := fmt.Sprintf("%f", float64(time.Now().UnixMicro())/1e6)
+	tx = tx.Where(strings.ReplaceAll(c.condition.sql, writeTime, now), c.condition.args...)
 	if c.limit > 0 {
 		tx = tx.Order("id DESC").Limit(c.limit)
 	}
