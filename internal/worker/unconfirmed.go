@@ -77,18 +77,29 @@ func (c *claimer) abandon(ctx context.Context, u unconfirmed, timedOut bool) {
 		c.pool.tooSlow(u.Limit)
 		sleep.For(ctx, cancelWait)
 	}
-	c.takeBack(ctx)
+	c.takeBackBriefly(ctx)
+}
+
+// takeBackBriefly is takeBack after a failure. The database may hang, so it gives up soon, and
+// well before a job's deadline. A write that waits for a standby commits even so.
+func (c *claimer) takeBackBriefly(ctx context.Context) {
+	within := statementTimeout(c.shared.settings.Load().Lease) / 5
+	if deadline, ok := ctx.Deadline(); ok {
+		within = min(within, time.Until(deadline)/2)
+	}
+	c.takeBack(ctx, within)
 }
 
 // takeBack releases the records that unconfirmed claims have leased, so that they neither wait for
-// their leases to expire nor lose an attempt. It reports whether there were any.
-func (c *claimer) takeBack(ctx context.Context) (found bool) {
+// their leases to expire nor lose an attempt. It reports whether there were any. within limits the
+// time for each claim.
+func (c *claimer) takeBack(ctx context.Context, within time.Duration) (found bool) {
 	for ctx.Err() == nil {
 		u, due := c.pool.unconfirmed.due()
 		if !due {
 			break
 		}
-		statement, cancel := c.shared.statementContext(ctx)
+		statement, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
 		released, err := c.shared.store.TakeBack(statement, u.ClaimRequest, u.ordered)
 		cancel()
 		c.shared.outage.done("take back", err)
