@@ -41,12 +41,15 @@ copy_licenses() {
 # add_licenses PROGRAM: adds the licenses of Go and of the modules that are linked into the program.
 add_licenses() {
 	mkdir -p "$content/licenses/go"
-	cat "$(go env GOROOT)/LICENSE" >"$content/licenses/go/LICENSE"
 	go version -m "$1" >"$tmp/linked"
 	libraries=$(awk -v own="$root" '$1 == "dep" && index($2, own) != 1 { print $2 "@" $3 }' "$tmp/linked")
 	for library in $libraries; do
 		copy_licenses "${library%@*}" "$(cd "$tmp" && go list -m -f '{{.Dir}}' "$library")"
 	done
+	# Some packages of Go move its license out of GOROOT. golang.org/x/text has the same one.
+	license=$(go env GOROOT)/LICENSE
+	[ -f "$license" ] || license=$content/licenses/golang.org/x/text/LICENSE
+	cat "$license" >"$content/licenses/go/LICENSE"
 	# The Mozilla Public License of the MySQL driver requires saying where its source is.
 	printf '%s\n' "The command contains Go's standard library and the modules below, unmodified." \
 		'"go mod download MODULE@VERSION" gets the source code of a module.' "" "$libraries" \
