@@ -311,18 +311,24 @@ func TestCloseWhileSending(t *testing.T) {
 // first refusals, gives those mails back and needs no pause.
 func TestASenderKeepsToTheConnectionsOfTheAccount(t *testing.T) {
 	const conns, allowed, mails = 10, 3, 60
-	var active, refused atomic.Int64
+	var refused atomic.Int64
+	accepted := make(chan struct{}, allowed) // a refused mail must not count, even for a moment
 	enough := make(chan struct{})
 	server := startServer(t, false, nil)
 	server.onData = func(net.Conn) error {
-		defer active.Add(-1)
-		if active.Add(1) > allowed {
+		select {
+		case accepted <- struct{}{}:
+			defer func() { <-accepted }()
+		default:
 			if refused.Add(1) == conns-allowed {
 				close(enough)
 			}
 			return reply("432 4.3.2")
 		}
 		<-enough // the first three last until the others have been refused
+
+		// Later mails have to overlap too, or a fourth connection would go unnoticed.
+		time.Sleep(2 * time.Millisecond)
 		return nil
 	}
 	sender := newSender(t, smtp.Config{Port: server.port, TLS: smtp.NoTLS, MaxConns: conns})
