@@ -14,7 +14,15 @@ const listFile = "tests/released/excused.txt"
 var (
 	releaseLine = regexp.MustCompile(`^release (\S+)$`)
 	excuseLine  = regexp.MustCompile(`^(\S+) +(\S+) +(?:wrong|promised|pins): +\S`)
+	retryLine   = regexp.MustCompile(`^retry (\S+) +(\w+): +\S`)
 )
+
+// list is the content of listFile.
+type list struct {
+	release string
+	excuses []excuse
+	retried []symbol // tests with a race of their own, which today's version has corrected
+}
 
 // excuse names a test or subtest that must fail, or a Go file that must not compile.
 type excuse struct{ dir, name string }
@@ -33,27 +41,29 @@ func (e excuse) covers(dir, test string) bool {
 	return e.dir == dir && (test == e.name || strings.HasPrefix(test, e.name+"/"))
 }
 
-// readList returns the name of the last release, and the excuses of its tests.
-func readList(checkout string) (release string, excuses []excuse, err error) {
+func readList(checkout string) (list, error) {
 	content, err := os.ReadFile(filepath.Join(checkout, listFile))
 	if err != nil {
-		return "", nil, err
+		return list{}, err
 	}
+	var l list
 	for i, line := range strings.Split(string(content), "\n") {
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		if match := releaseLine.FindStringSubmatch(line); match != nil && release == "" {
-			release = match[1]
-		} else if match := excuseLine.FindStringSubmatch(line); match != nil && release != "" {
-			excuses = append(excuses, excuse{path.Clean(match[1]), match[2]})
+		if match := releaseLine.FindStringSubmatch(line); match != nil && l.release == "" {
+			l.release = match[1]
+		} else if match := excuseLine.FindStringSubmatch(line); match != nil && l.release != "" {
+			l.excuses = append(l.excuses, excuse{path.Clean(match[1]), match[2]})
+		} else if match := retryLine.FindStringSubmatch(line); match != nil && l.release != "" {
+			l.retried = append(l.retried, symbol{path.Clean(match[1]), match[2]})
 		} else {
-			return "", nil, fmt.Errorf("%s:%d: want one line with the release, and then lines like "+
+			return list{}, fmt.Errorf("%s:%d: want one line with the release, and then lines like "+
 				"DIRECTORY TEST wrong|promised|pins: REASON", listFile, i+1)
 		}
 	}
-	if release == "" {
-		return "", nil, fmt.Errorf("%s names no release", listFile)
+	if l.release == "" {
+		return list{}, fmt.Errorf("%s names no release", listFile)
 	}
-	return release, excuses, nil
+	return l, nil
 }
