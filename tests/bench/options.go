@@ -47,21 +47,7 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 		"contenders", "",
 		"`names` to measure; default: all of "+strings.Join(contenderNames(), " "),
 	)
-	flags.IntVar(&o.sizes.Messages, "n", 100_000, "`messages` in a drain and in a bulk enqueue")
-	flags.IntVar(&o.sizes.Background, "background", 1_000_000, "other `rows` in the table for F")
-	flags.DurationVar(
-		&o.sizes.Period, "period", 5*time.Second,
-		"`duration` of A and L8; L200, E and G take twice as long",
-	)
-	flags.DurationVar(
-		&o.sizes.Settle, "settle", 2*time.Second,
-		"`time` for workers to start before L, E and G are measured",
-	)
-	flags.DurationVar(
-		&o.sizes.Limit, "limit", 20*time.Second,
-		"`time` after which a drain is stopped; its rate until then counts",
-	)
-	flags.DurationVar(&o.sizes.Backlog, "backlog", 2*time.Minute, "`duration` of P at the ideal rate")
+	sizeFlags(flags, &o.sizes)
 	flags.IntVar(&o.runs, "runs", 5, "`repetitions`; the median counts")
 	flags.StringVar(
 		&o.dsn, "dsn", "",
@@ -94,6 +80,26 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 	return o, err
 }
 
+// sizeFlags defines the flags for the amounts and durations.
+func sizeFlags(flags *flag.FlagSet, z *workload.Sizes) {
+	flags.IntVar(&z.Messages, "n", 100_000, "`messages` in a drain and in a bulk enqueue")
+	flags.IntVar(&z.Background, "background", 1_000_000, "other `rows` in the table for F")
+	flags.DurationVar(
+		&z.Period, "period", 5*time.Second,
+		"`duration` of A and L8; L200, Q200, E and G take twice as long",
+	)
+	flags.DurationVar(
+		&z.Settle, "settle", 2*time.Second,
+		"`time` for workers to start before L, E and G are measured",
+	)
+	flags.DurationVar(
+		&z.Limit, "limit", 20*time.Second,
+		"`time` after which a drain is stopped; its rate until then counts",
+	)
+	flags.DurationVar(&z.Backlog, "backlog", 2*time.Minute, "`duration` of P at the ideal rate")
+	flags.DurationVar(&z.Quiet, "quiet", 15*time.Second, "`duration` of Q5 and Q-mysql")
+}
+
 // useQuick sets the flags of quick that are not on the command line.
 func useQuick(flags *flag.FlagSet) {
 	given := map[string]bool{}
@@ -107,9 +113,10 @@ func useQuick(flags *flag.FlagSet) {
 
 func (o options) check() error {
 	if o.sizes.Messages < 20 || o.sizes.Background < 1 || o.sizes.Period <= 0 ||
-		o.sizes.Limit <= 0 || o.sizes.Backlog <= 0 || o.runs < 1 {
+		o.sizes.Limit <= 0 || o.sizes.Backlog <= 0 || o.sizes.Quiet <= 0 || o.runs < 1 {
 		return errors.New(
-			"-n must be 20 or more, and -background, -period, -limit, -backlog and -runs positive",
+			"-n must be 20 or more, and -background, -period, -limit, -backlog, -quiet and -runs " +
+				"positive",
 		)
 	}
 	if _, err := exec.LookPath(o.before); o.before != "" && err != nil {

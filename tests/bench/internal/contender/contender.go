@@ -66,6 +66,7 @@ type Options struct {
 	DSN   string
 	MySQL bool // the server is MySQL or MariaDB, not PostgreSQL
 	Conns int  // largest number of simultaneous transactions
+	Light bool // transactions write no row of the app, and [EmptyClaims] are counted
 }
 
 // Definition describes a contender and opens it.

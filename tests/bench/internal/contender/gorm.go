@@ -1,7 +1,10 @@
 package contender
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"gorm.io/driver/mysql"
@@ -14,6 +17,7 @@ import (
 type app struct {
 	db    *gorm.DB
 	mysql bool
+	light bool // see Options
 }
 
 // order is the model of the app.
@@ -24,10 +28,21 @@ type order struct {
 	CreatedAt time.Time
 }
 
+func dialectorFor(o Options) (gorm.Dialector, error) {
+	switch {
+	case o.Light:
+		return countingDialector(o)
+	case o.MySQL:
+		return mysql.Open(o.DSN), nil
+	default:
+		return postgres.Open(o.DSN), nil
+	}
+}
+
 func openApp(o Options) (app, error) {
-	dialector := postgres.Open(o.DSN)
-	if o.MySQL {
-		dialector = mysql.Open(o.DSN)
+	dialector, err := dialectorFor(o)
+	if err != nil {
+		return app{}, err
 	}
 	db, err := gorm.Open(dialector, &gorm.Config{Logger: logger.Discard})
 	if err != nil {
@@ -40,7 +55,7 @@ func openApp(o Options) (app, error) {
 	pool.SetMaxOpenConns(o.Conns)
 	// With the default of two, most transactions would open a new connection.
 	pool.SetMaxIdleConns(o.Conns)
-	return app{db, o.MySQL}, nil
+	return app{db, o.MySQL, o.Light}, nil
 }
 
 // Close closes the pool.
@@ -63,9 +78,35 @@ func (a app) setup(ctx context.Context) error {
 	return a.db.WithContext(ctx).Exec(ordersSchema).Error
 }
 
+// multiplyOnMySQL is like database.multiply.
+func (a app) multiplyOnMySQL(
+	ctx context.Context, table string, rows int, others map[string]string,
+) error {
+	db := a.db.WithContext(ctx)
+	var names []string
+	err := db.Raw(`
+SELECT column_name FROM information_schema.columns
+WHERE table_schema = database() AND table_name = ? AND extra <> 'auto_increment'
+	AND coalesce(generation_expression, '') = ''`, table).Scan(&names).Error
+	values := make([]string, len(names))
+	for i, name := range names {
+		names[i] = "`" + name + "`"
+		values[i] = cmp.Or(others[name], names[i])
+	}
+	double := fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM %[1]s LIMIT ?",
+		table, strings.Join(names, ", "), strings.Join(values, ", "))
+	for stored := 1; stored <= rows && err == nil; stored *= 2 {
+		err = db.Exec(double, rows+1-stored).Error
+	}
+	return err
+}
+
 // order runs a transaction with a row of the app. add adds the message, if it is not nil.
 func (a app) order(ctx context.Context, n int, add func(tx *gorm.DB) error) error {
 	return a.db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+		if a.light {
+			return add(tx)
+		}
 		if err := tx.Create(&order{
 			Customer: customer(n), Total: int64(n),
 		}).Error; err != nil || add == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/pgwake"
+	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
 
@@ -17,7 +18,7 @@ var outboxes = []Definition{
 	{
 		Name:  "outbox",
 		About: "this library with its defaults: Concurrency 20, PollInterval 1 s",
-		Cases: []string{"A", "B", "C1", "E", "G", "L", "P", "net-", "mysql-", "mariadb-"},
+		Cases: []string{"A", "B", "C1", "E", "G", "L", "P", "Q", "S", "net-", "mysql-", "mariadb-"},
 		Open:  outboxConfig{}.open,
 	},
 	{
@@ -41,7 +42,7 @@ var outboxes = []Definition{
 		Name: "outbox-delete",
 		About: "BatchSize 1000, and Plugin{DeleteSent: true}: the records of sent messages are " +
 			"deleted",
-		Cases: []string{"C1", "X"},
+		Cases: []string{"C1", "X", "Q200"},
 		Open:  outboxConfig{batchSize: 1000, plugin: outbox.Plugin{DeleteSent: true}}.open,
 	},
 	{
@@ -68,6 +69,26 @@ var outboxes = []Definition{
 		Cases: []string{"A8", "A32", "E", "X", "G", "L"},
 		Open:  outboxConfig{plugin: outbox.Plugin{WakeUp: true}}.open,
 	},
+	{
+		Name: "outbox-order-each", About: "the defaults, and a random ordering key for each message",
+		Cases: []string{"Q5", "Q200", "S"}, Open: outboxConfig{ownKey: true}.open,
+	},
+	{
+		Name:  "outbox-kafka",
+		About: "as advised for Kafka: ordering keys, WakeUp, and batches of 1000 that wait 1 ms",
+		Cases: []string{"Q5", "Q200"},
+		Open: outboxConfig{
+			plugin: outbox.Plugin{WakeUp: true}, ownKey: true, perCall: 1000, wait: time.Millisecond,
+		}.open,
+	},
+	{
+		Name: "outbox-rate", About: "the defaults, and a Rate of 1000 a second",
+		Cases: []string{"Q5"}, Open: outboxConfig{rate: 1000}.open,
+	},
+	{
+		Name: "outbox-topics", About: "ten topics with batches of 100, of which one has messages",
+		Cases: []string{"Q5"}, Open: outboxConfig{perCall: 100, topics: 10}.open,
+	},
 }
 
 // walks are the cases for ordering keys and fair claims.
@@ -82,6 +103,11 @@ type outboxConfig struct {
 	perCall   int  // messages in one call of the transport; zero: 1
 	ordered   int  // number of ordering keys; zero: none
 	tenants   int  // number of tenants, with fair claims; zero: a plain outbox
+
+	ownKey bool          // each message has an ordering key of its own
+	topics int           // at least so many topics, of which only the first has messages
+	rate   float64       // limit of messages per second; zero: none
+	wait   time.Duration // of a batch; zero: the default
 }
 
 const (
@@ -124,6 +150,9 @@ func (c *outboxed) message(n int) outbox.Message {
 	if c.cfg.ordered > 0 {
 		m.OrderingKey = fmt.Sprintf("customer-%d", n%c.cfg.ordered)
 	}
+	if c.cfg.ownKey {
+		m.OrderingKey = providerID() // as random as a UUID
+	}
 	if c.cfg.tenants > 0 {
 		m.TenantID = fmt.Sprintf("tenant-%d", n%c.cfg.tenants)
 	}
@@ -158,17 +187,25 @@ func (c *outboxed) Drain(ctx context.Context, w Work) error {
 	})
 	transports := map[string]outbox.Transport{topic: handler}
 	if c.cfg.perCall > 0 {
-		batch, err := outbox.Batch(outbox.BatchConfig{Size: c.cfg.perCall}, w.handleAll)
+		batch, err := outbox.Batch(
+			outbox.BatchConfig{Size: c.cfg.perCall, Wait: c.cfg.wait}, w.handleAll,
+		)
 		if err != nil {
 			return err
 		}
 		transports[topic] = batch
 	}
-	for i := 1; i < w.Topics; i++ {
-		transports[fmt.Sprintf("%s-%d", topic, i)] = handler
+	for i := 1; i < max(w.Topics, c.cfg.topics); i++ {
+		transports[fmt.Sprintf("%s-%d", topic, i)] = transports[topic]
 	}
 	cfg := outbox.ProcessorConfig{
 		Transports: transports, BatchSize: c.cfg.batchSize, Concurrency: w.Concurrency,
+	}
+	if c.cfg.rate > 0 {
+		cfg.Topics = map[string]outbox.TopicConfig{
+			topic: {Transport: transports[topic], Rate: policy.Rate{PerSecond: c.cfg.rate}},
+		}
+		delete(transports, topic)
 	}
 	if c.cfg.plugin.WakeUp {
 		listener, err := pgwake.New(c.db)
@@ -192,6 +229,9 @@ func (c *outboxed) Drain(ctx context.Context, w Work) error {
 
 // Background enqueues one message of the given kind and copies its row.
 func (c *outboxed) Background(ctx context.Context, kind Background, rows int) error {
+	if kind == SentRows && c.cfg.plugin.DeleteSent {
+		return nil
+	}
 	m := c.message(template)
 	due := "due_at - random() * interval '1 day'"
 	switch kind {
@@ -221,6 +261,11 @@ func (c *outboxed) Background(ctx context.Context, kind Background, rows int) er
 		if summary := processor.ProcessOnce(ctx); summary.Sent != 1 {
 			return fmt.Errorf("the message in the background was not sent: %+v", summary)
 		}
+	}
+	if c.mysql {
+		return c.multiplyOnMySQL(ctx, outbox.DefaultTable, rows, map[string]string{
+			"external_id": "hex(random_bytes(16))",
+		})
 	}
 	db, err := openDatabase(ctx, Options{DSN: c.dsn}, 1)
 	if err != nil {

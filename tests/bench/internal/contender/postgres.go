@@ -16,7 +16,10 @@ const ordersSchema = `CREATE TABLE orders (
 
 // database is the connection pool of the contenders that use pgx. It also writes the app's part of
 // each transaction.
-type database struct{ pool *pgxpool.Pool }
+type database struct {
+	pool  *pgxpool.Pool
+	light bool // see Options
+}
 
 func openDatabase(ctx context.Context, o Options, leastConns int) (database, error) {
 	cfg, err := pgxpool.ParseConfig(o.DSN)
@@ -24,11 +27,14 @@ func openDatabase(ctx context.Context, o Options, leastConns int) (database, err
 		return database{}, err
 	}
 	cfg.MaxConns = int32(max(o.Conns, leastConns))
+	if o.Light {
+		cfg.ConnConfig.Tracer = claimTracer{}
+	}
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return database{}, err
 	}
-	return database{pool}, pool.Ping(ctx)
+	return database{pool, o.Light}, pool.Ping(ctx)
 }
 
 // Close closes the pool.
@@ -46,6 +52,9 @@ func (d database) setup(ctx context.Context, statements ...string) error {
 // order runs a transaction with a row of the app. add adds the message, if it is not nil.
 func (d database) order(ctx context.Context, n int, add func(tx pgx.Tx) error) error {
 	return pgx.BeginFunc(ctx, d.pool, func(tx pgx.Tx) error {
+		if d.light {
+			return add(tx)
+		}
 		var id int64
 		err := tx.QueryRow(ctx,
 			`INSERT INTO orders (customer, total, created_at) VALUES ($1, $2, $3) RETURNING id`,

@@ -20,7 +20,7 @@ var rivers = []Definition{
 	},
 	{
 		Name: "river-tuned", About: "MaxWorkers 10000, FetchCooldown 5 ms: its plateau in a sweep",
-		Cases: []string{"A8", "B", "C", "F", "X", "L", "net-"},
+		Cases: []string{"A8", "B", "C", "F", "X", "L", "Q5", "Q200", "S", "net-"},
 		Open:  riverConfig{workers: 10000, cooldown: 5 * time.Millisecond}.open,
 	},
 	{

@@ -21,20 +21,20 @@ func cpuTime(postmaster int) (time.Duration, bool) {
 		if !ok {
 			return 0, false
 		}
-		children, ok := childrenTicks(postmaster)
+		children, ok := childrenTime(postmaster)
 		if !ok {
 			return 0, false
 		}
 		// If a child finished meanwhile, it may have been counted twice or not at all.
 		if after, ok := readStat(postmaster); ok && after.buried == before.buried {
-			return time.Duration(before.own+before.buried+children) * tick, true
+			return time.Duration(before.own+before.buried)*tick + children, true
 		}
 	}
 	return 0, false
 }
 
-// childrenTicks returns the CPU time of the running children.
-func childrenTicks(postmaster int) (total int64, ok bool) {
+// childrenTime returns the CPU time of the running children.
+func childrenTime(postmaster int) (total time.Duration, ok bool) {
 	entries, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
 		return 0, false
@@ -46,10 +46,19 @@ func childrenTicks(postmaster int) (total int64, ok bool) {
 		}
 		// readStat fails if the process has just ended.
 		if child, ok := readStat(pid); ok && child.parent == postmaster {
-			total += child.own
+			total += max(time.Duration(child.own)*tick, scheduled(entry))
 		}
 	}
 	return total, true
+}
+
+// scheduled returns the exact CPU time of the main thread of a process, or zero if the kernel does
+// not tell. Under a light load, a connection uses only a few ticks in a whole measurement.
+func scheduled(dir string) time.Duration {
+	line, _ := os.ReadFile(filepath.Join(dir, "schedstat"))
+	first, _, _ := strings.Cut(string(line), " ")
+	nanoseconds, _ := strconv.ParseInt(first, 10, 64)
+	return time.Duration(nanoseconds)
 }
 
 // stat holds the CPU times of a line in /proc/PID/stat, in ticks. buried is the time of finished

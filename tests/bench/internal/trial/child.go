@@ -80,7 +80,7 @@ func perform(ctx context.Context, task Task, begin func() error, report func(Res
 		return fmt.Errorf("no contender %q", task.Contender)
 	}
 	c, err := definition.Open(ctx, contender.Options{
-		DSN: task.DSN, MySQL: task.MySQL, Conns: conns(task),
+		DSN: task.DSN, MySQL: task.MySQL, Conns: conns(task), Light: task.Light,
 	})
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
@@ -135,6 +135,7 @@ type state struct {
 	cpu     time.Duration
 	mallocs uint64
 	bytes   uint64
+	empty   int64 // claims
 }
 
 func look() state {
@@ -143,12 +144,13 @@ func look() state {
 	var usage syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // cannot fail with these arguments
 	cpu := time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-	return state{time.Now(), cpu, memory.Mallocs, memory.TotalAlloc}
+	return state{time.Now(), cpu, memory.Mallocs, memory.TotalAlloc, contender.EmptyClaims()}
 }
 
 func (s state) since(earlier state) Result {
 	return Result{
 		Began: earlier.at.UnixNano(), Ended: s.at.UnixNano(), CPU: s.cpu - earlier.cpu,
 		Mallocs: s.mallocs - earlier.mallocs, Bytes: s.bytes - earlier.bytes,
+		EmptyClaims: s.empty - earlier.empty,
 	}
 }

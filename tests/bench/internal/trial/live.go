@@ -20,8 +20,8 @@ type life struct {
 	ledger    *ledger.Ledger
 	delivers  bool // false for a contender without messages
 
-	started, committed atomic.Int64 // transactions
-	ending             atomic.Bool  // start no more transactions
+	started, committed atomic.Int64       // transactions
+	stopApp            context.CancelFunc // start no more transactions
 	app, worker        errgroup.Group
 	stopWorker         context.CancelFunc
 
@@ -46,23 +46,37 @@ func (a *life) start(ctx context.Context) error {
 			})
 		})
 	}
-	for range a.Goroutines {
-		a.app.Go(func() error { return a.transact(ctx) })
+	starting, stopApp := context.WithCancel(ctx)
+	a.stopApp = stopApp
+	for i := range a.Goroutines {
+		seed := rand.Uint64()
+		if a.Light { // few messages are comparable only if they come at the same moments
+			seed = uint64(i)
+		}
+		a.app.Go(func() error { return a.transact(ctx, starting, rand.New(rand.NewPCG(seed, 0))) })
 	}
 	pause(ctx, a.Settle)
 	return nil
 }
 
-// transact runs one transaction after another. With a Rate, each is due at a random time (a Poisson
-// process) that does not depend on how long the earlier ones took.
-func (a *life) transact(ctx context.Context) error {
+// warmRate is the lowest rate in the first part of the warm-up. At a few transactions a second,
+// connections would still be preparing and planning their statements during the measurement.
+const warmRate = 200
+
+// transact runs one transaction after another, until starting ends. With a Rate, each is due at a
+// random time (a Poisson process) that does not depend on how long the earlier ones took.
+func (a *life) transact(ctx, starting context.Context, random *rand.Rand) error {
+	warm := time.Now().Add(a.Settle * 2 / 3)
 	for due := time.Now(); ; {
-		if a.Rate > 0 {
-			mean := float64(a.Goroutines) / a.Rate * float64(time.Second)
-			due = due.Add(time.Duration(rand.ExpFloat64() * mean))
-			pause(ctx, time.Until(due))
+		if rate := a.Rate; rate > 0 {
+			if due.Before(warm) {
+				rate = max(rate, warmRate)
+			}
+			mean := float64(a.Goroutines) / rate * float64(time.Second)
+			due = due.Add(time.Duration(random.ExpFloat64() * mean))
+			pause(starting, time.Until(due))
 		}
-		if a.ending.Load() {
+		if starting.Err() != nil {
 			return nil
 		}
 		n := int(a.started.Add(1) - 1)
@@ -92,13 +106,13 @@ func (a *life) measure(ctx context.Context) error {
 			a.count = min(a.count, a.ledger.Handled()-handled)
 		}
 	}
-	a.ending.Store(true)
+	a.stopApp()
 	return nil
 }
 
 // end stops the transactions, and then the worker when it has delivered their messages or ctx ends.
 func (a *life) end(ctx context.Context) error {
-	a.ending.Store(true)
+	a.stopApp()
 	err := a.app.Wait()
 	if a.delivers && err == nil {
 		ctx, cancel := context.WithTimeout(ctx, max(a.Limit, time.Minute))

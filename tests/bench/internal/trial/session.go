@@ -137,6 +137,18 @@ func (s *Session) Analyze(ctx context.Context) error {
 	return s.Exec(ctx, s.server.Analyze(cmp.Or(s.store.Table, "orders")))
 }
 
+// Rest leaves the table as it is after a quiet hour: vacuumed and analyzed. From then on, only
+// Analyze changes its statistics.
+func (s *Session) Rest(ctx context.Context) error {
+	alter := "ALTER TABLE " + s.store.Table
+	if s.mysql {
+		return errors.Join(s.Exec(ctx, alter+" STATS_AUTO_RECALC = 0"), s.Analyze(ctx))
+	}
+	return errors.Join(
+		s.Exec(ctx, alter+" SET (autovacuum_enabled = false)"), s.Exec(ctx, "VACUUM ANALYZE"),
+	)
+}
+
 // HoldSnapshot opens a transaction that prevents the database from removing rows that are deleted
 // from now on. release ends it. It works only on PostgreSQL.
 func (s *Session) HoldSnapshot(ctx context.Context) (release func(), err error) {
@@ -240,7 +252,7 @@ func (s *Session) begin(ctx context.Context, processes []*process) (server.Usage
 			return server.Usage{}, err
 		}
 	}
-	if processes[0].task.Role == Live { // its table was empty until it warmed up
+	if t := processes[0].task; t.Role == Live && !t.Light { // its table was empty until it warmed up
 		if err := s.Analyze(ctx); err != nil {
 			return server.Usage{}, err
 		}

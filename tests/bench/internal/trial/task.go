@@ -38,6 +38,7 @@ type Task struct {
 	Goroutines int           // Enqueue, Live
 	Period     time.Duration // Enqueue, Idle, Live: duration of the measurement
 	Rate       float64       // Produce, Live: transactions per second; Live: zero is full speed
+	Light      bool          // Live: see contender.Options; the table is not analyzed again
 
 	Until       int           // Drain: stop when the ledger has this many handled messages
 	Limit       time.Duration // Drain: stop after this time; Live: the same for what is left
@@ -60,6 +61,8 @@ type Result struct {
 	P50     time.Duration // Enqueue: duration of the transactions; Live: from commit to handler
 	P99     time.Duration
 	Error   string // the reason if there is no result
+
+	EmptyClaims int64 // with Task.Light: claims that have found nothing
 }
 
 // BulkSize is the number of messages in a bulk transaction.

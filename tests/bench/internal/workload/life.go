@@ -66,6 +66,11 @@ func checkLife(ctx context.Context, s *trial.Session, transactions int) error {
 	if err != nil || !s.HasMessages() {
 		return err
 	}
+	return checkHandled(ctx, s, transactions)
+}
+
+// checkHandled is the part of checkLife that is about the messages.
+func checkHandled(ctx context.Context, s *trial.Session, transactions int) (err error) {
 	if handled := s.Ledger.Handled(); handled != transactions {
 		err = fmt.Errorf("%d messages were committed, and %d delivered", transactions, handled)
 	}

@@ -19,7 +19,8 @@ import (
 type Sizes struct {
 	Messages   int           // messages in a drain and in a bulk enqueue
 	Background int           // other rows in the table in F
-	Period     time.Duration // duration of A and L8; L200, E and G take twice as long
+	Period     time.Duration // duration of A and L8; L200, Q200, E and G take twice as long
+	Quiet      time.Duration // duration of Q at five messages a second
 	Settle     time.Duration // time for workers to start before L, E and G are measured
 	Backlog    time.Duration // that the backlog of P takes at best
 	Limit      time.Duration // time after which a drain is stopped
@@ -47,6 +48,7 @@ const (
 	AllocBytes  = "alloc_bytes"      // allocated bytes per message
 	WAL         = "wal_bytes"        // bytes of write-ahead log per message
 	Statements  = "statements"       // SQL statements per message
+	EmptyClaims = "empty_claims"     // claims that find nothing, per message
 	P50         = "p50_ms"           // median in milliseconds
 	P95         = "p95_ms"           // 95th percentile
 	P99         = "p99_ms"           // 99th percentile
@@ -61,7 +63,9 @@ const (
 )
 
 // Compared are the keys by which a contender is compared with its earlier build.
-var Compared = []string{Rate, First, Second, P50, P99, ServerCPU, ClientCPU, WAL, StatementsS}
+var Compared = []string{
+	Rate, First, Second, P50, P99, ServerCPU, ClientCPU, WAL, Statements, StatementsS,
+}
 
 // costColumns are the columns that most tables share.
 var costColumns = []report.Column{
@@ -74,10 +78,11 @@ var costColumns = []report.Column{
 func All() []Case {
 	local := slices.Concat(
 		enqueues, bulks, drains, handlers, providers, latencies, backlogs, snapshots, idles, lives,
+		bursts,
 	)
 	moved := append([]Case{drains[0]}, lives...)
 	return slices.Concat(
-		on(server.PostgreSQL, 0, local), on(server.PostgreSQL, roundTrip, moved),
+		on(server.PostgreSQL, 0, local), lights, on(server.PostgreSQL, roundTrip, moved),
 		on(server.MySQL, 0, moved), on(server.MySQL, roundTrip, moved), on(server.MariaDB, 0, moved),
 	)
 }
@@ -153,6 +158,17 @@ func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisec
 // prepare creates the schema and enqueues the given number of messages.
 func prepare(ctx context.Context, s *trial.Session, messages int) error {
 	return fill(ctx, s, trial.Task{Role: trial.Prepare, Setup: true, To: messages})
+}
+
+// prepareSent creates the schema and a table that has been quiet since it sent its messages.
+func prepareSent(ctx context.Context, s *trial.Session, rows int) error {
+	_, err := s.Run(ctx, trial.Task{
+		Role: trial.Prepare, Setup: true, Background: string(contender.SentRows), Rows: rows,
+	})
+	if err != nil {
+		return err
+	}
+	return s.Rest(ctx)
 }
 
 // fill enqueues messages and updates the statistics of the query planner, as autovacuum does in
