@@ -82,9 +82,9 @@ func (b *bothRoutes) committed(client kmsg.Requestor) (records int) {
 func TestEachEventTakesEffectOnce(t *testing.T) {
 	shop, warehouse, client := newBothRoutes(t, connectWorker(t)), rig.New(t), newClient(t)
 	consumer := buildFromGuide(t, "kafka.Delivery", map[string]string{
-		"github.com/glebarez/sqlite":  "gorm.io/driver/postgres",
-		`sqlite.Open("warehouse.db")`: fmt.Sprintf("postgres.Open(%q)", warehouse.DSN),
-		`"orders"`:                    strconv.Quote(shop.Name),
+		"github.com/glebarez/sqlite": "gorm.io/driver/postgres",
+		"sqlite.Open(dsn)":           fmt.Sprintf("postgres.Open(%q)", warehouse.DSN),
+		`"orders"`:                   strconv.Quote(shop.Name),
 		"kgo.NewClient(": "kgo.NewClient(kgo.AutoCommitInterval(time.Second/10), " +
 			"kgo.HeartbeatInterval(time.Second/2), kgo.SessionTimeout(6*time.Second),",
 	})

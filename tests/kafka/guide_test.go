@@ -51,11 +51,29 @@ func buildFromGuide(t *testing.T, text string, replacements map[string]string) (
 	return program
 }
 
-// startProgram starts a program, which ends with the test.
-func startProgram(t *testing.T, program string) *server.Process {
+// guideSpan returns the inline code of a guide that begins with the given text.
+func guideSpan(t *testing.T, page, start string) string {
 	t.Helper()
-	log := filepath.Join(t.TempDir(), "log")
-	process, err := kafkatest.StartLogged(exec.Command(program), log)
+	guide, err := os.ReadFile("../../docs/" + page)
+	require.NoError(t, err)
+	match := regexp.MustCompile("`(" + regexp.QuoteMeta(start) + ".*?)`").FindSubmatch(guide)
+	require.NotNil(t, match, "%s does not mention %s", page, start)
+	return string(match[1])
+}
+
+// runningProgram is a process with the file that receives its output.
+type runningProgram struct {
+	*server.Process
+	log string
+}
+
+// startProgram starts a program in its own directory. It ends with the test.
+func startProgram(t *testing.T, program string) runningProgram {
+	t.Helper()
+	cmd := exec.Command(program)
+	cmd.Dir = t.TempDir()
+	log := filepath.Join(cmd.Dir, "log")
+	process, err := kafkatest.StartLogged(cmd, log)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		process.End(syscall.SIGKILL)
@@ -63,7 +81,19 @@ func startProgram(t *testing.T, program string) *server.Process {
 			t.Logf("the end of a program's output:\n%s", server.Tail(output, 10))
 		}
 	})
-	return process
+	return runningProgram{process, log}
+}
+
+// awaitOutput waits until the program has printed a text n times, and returns all of its output.
+func (p runningProgram) awaitOutput(t *testing.T, text string, n int) (output string) {
+	t.Helper()
+	awaitSlowly(t, "the program prints "+text, func() bool {
+		data, err := os.ReadFile(p.log)
+		require.NoError(t, err)
+		output = string(data)
+		return strings.Count(output, text) >= n
+	})
+	return output
 }
 
 func TestTheFirstProducerOnEachTopicOfTheGuide(t *testing.T) {

@@ -30,7 +30,9 @@ func reserve(tx *gorm.DB, event placed, _ outbox.Delivery) error {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	db, err := gorm.Open(sqlite.Open("warehouse.db")) // or your own database
+	const dsn = "warehouse.db?_txlock=immediate&_pragma=journal_mode(WAL)" +
+		"&_pragma=busy_timeout(5000)"
+	db, err := gorm.Open(sqlite.Open(dsn)) // or your own database
 	check(err)
 	check(db.Use(outbox.Plugin{}))
 	check(db.AutoMigrate(&reservation{}))
@@ -53,7 +55,7 @@ func main() {
 			log.Printf("fetching %s/%d: %v", topic, partition, err)
 		})
 		for record := range fetches.RecordsAll() {
-			if !handle(ctx, handler, kafka.Delivery(record)) {
+			if !handle(ctx, handler, record) {
 				return
 			}
 			client.MarkCommitRecords(record) // only after the transaction
@@ -62,7 +64,8 @@ func main() {
 }
 
 // handle retries until the event is handled or rejected. It returns false if ctx ends first.
-func handle(ctx context.Context, handler outbox.Transport, d outbox.Delivery) bool {
+func handle(ctx context.Context, handler outbox.Transport, record *kgo.Record) bool {
+	d := kafka.Delivery(record)
 	backoff := policy.Backoff{Base: time.Second, Max: time.Minute}
 	for attempt := 0; ; attempt++ {
 		_, err := handler.Send(ctx, d)
@@ -70,7 +73,8 @@ func handle(ctx context.Context, handler outbox.Transport, d outbox.Delivery) bo
 			return true
 		}
 		f := policy.FailureOf(err)
-		log.Printf("event %q of type %q failed: %s/%s", d.MessageID, d.Type, f.Category, f.Code)
+		log.Printf("%s/%d, offset %d: event %q of type %q failed: %s/%s",
+			record.Topic, record.Partition, record.Offset, d.MessageID, d.Type, f.Category, f.Code)
 		if policy.Classify(err) == policy.Permanent {
 			return true
 		}

@@ -1,0 +1,68 @@
+//go:build kafka
+
+package kafka_test
+
+import (
+	"fmt"
+	"strconv"
+	"syscall"
+	"testing"
+
+	"github.com/gorm-outbox/outbox/tests/internal/kafkatest"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// consumerOf builds the guide's consumer with a topic and a group of its own, and one more change.
+func consumerOf(t *testing.T, topic, old, replacement string) string {
+	t.Helper()
+	return buildFromGuide(t, "kafka.Delivery", map[string]string{
+		`"orders"`: strconv.Quote(topic), `"warehouse"`: strconv.Quote(topic), old: replacement,
+	})
+}
+
+func publishOrder(t *testing.T, topic string, order int) {
+	t.Helper()
+	d := deliveryTo(topic, 0)
+	d.Type, d.Payload = "placed", fmt.Appendf(nil, `{"order": %d}`, order)
+	_, err := transportWith(t).Send(patiently(t), d)
+	require.NoError(t, err)
+}
+
+func TestTheConsumerMeetsRecordsWithoutHeaders(t *testing.T) {
+	const condition = "policy.Permanent"
+	topic := ownTopic(t, kafkatest.Topic{})
+	publishOrder(t, topic, 1)
+	tombstone := &kgo.Record{Topic: topic, Key: []byte("order:1")}
+	foreign := &kgo.Record{Topic: topic, Value: []byte(`{"order": 2}`)}
+	require.NoError(t, newClient(t).ProduceSync(t.Context(), tombstone, foreign).FirstErr())
+	publishOrder(t, topic, 3)
+
+	strict := startProgram(t, consumerOf(t, topic, condition, condition))
+	output := strict.awaitOutput(t, topic+"/0, offset 1:", 2)
+	require.Contains(t, output, "payload/missing_headers")
+	require.NotContains(t, output, "order 3")
+	strict.End(syscall.SIGTERM)
+
+	skipping := consumerOf(t, topic, condition, condition+guideSpan(t, "kafka.md", "||"))
+	output = startProgram(t, skipping).awaitOutput(t, "order 3", 1)
+	require.Contains(t, output, topic+"/0, offset 2:")
+	require.NotContains(t, output, "order 2")
+}
+
+func TestTheConsumerNeedsARestartAfterItsTopicIsRecreated(t *testing.T) {
+	topic := ownTopic(t, kafkatest.Topic{})
+	consumer := consumerOf(t, topic,
+		"kgo.NewClient(", "kgo.NewClient(kgo.MetadataMinAge(time.Second/10),")
+	old := startProgram(t, consumer)
+	publishOrder(t, topic, 1)
+	old.awaitOutput(t, "order 1", 1)
+
+	require.NoError(t, cluster(t).DeleteTopics(topic))
+	require.NoError(t, cluster(t).CreateTopics(kafkatest.Topic{Name: topic}))
+	publishOrder(t, topic, 2)
+	publishOrder(t, topic, 3)
+	require.NotContains(t, old.awaitOutput(t, "UNKNOWN_TOPIC_ID", 2), "order 3")
+	old.End(syscall.SIGTERM)
+	require.Contains(t, startProgram(t, consumer).awaitOutput(t, "order 3", 1), "order 2")
+}
