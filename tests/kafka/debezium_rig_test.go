@@ -29,6 +29,9 @@ var sharedWorker = sync.OnceValues(func() (*kafkatest.Connect, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.CreateTopics(kafkatest.Topic{Name: testTopic}); err != nil {
+		return nil, err
+	}
 	w, err := c.StartConnect(kafkatest.ConnectOptions{})
 	if err == nil {
 		atExit = append(atExit, w.Stop)

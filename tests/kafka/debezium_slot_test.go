@@ -131,7 +131,7 @@ func (p *pipeline) recoverSlot(last string) {
 	p.call(http.MethodDelete, "/offsets")
 	p.dropSlot()
 	p.resume()
-	require.NoError(p.t, p.AwaitStreaming())
+	p.awaitTest()
 	p.copyGap(gapStart)
 	p.awaitType(last)
 	rig.Exec(p.t, p.db, "DROP TABLE outbox_gap")

@@ -96,6 +96,20 @@ func testLargePayload(t *testing.T, w *kafkatest.Connect) {
 	p.expect("before", "large", "after")
 }
 
+// The producer learns of a broker's refusal only after it has taken later messages.
+func testOvertaking(t *testing.T, w *kafkatest.Connect) {
+	p := newPipeline(t, w, outbox.Plugin{})
+	p.Settings["producer.override.linger.ms"] = "5000"
+	small := topicWith(t, "max.message.bytes", "2000")
+	p.start()
+	rig.Enqueue(t, p.db, outbox.Message{Topic: small, Payload: strings.Repeat("x", 4000)},
+		outbox.Message{Topic: p.Name, Type: "later"})
+	p.awaitType("later")
+	p.enqueue("next") // the task may notice the refusal only when it has more to send
+	require.Contains(t, p.awaitTask("FAILED").Trace, "RecordTooLargeException")
+	require.Empty(t, readTopic(t, small))
+}
+
 func testRenamedTenant(t *testing.T, w *kafkatest.Connect) {
 	const (
 		tenant    = "6f1c2a9e-3b7d-4c58-9a10-2e4f6b8d0c13"

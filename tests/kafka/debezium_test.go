@@ -33,6 +33,11 @@ func TestConnector(t *testing.T) {
 		{"restart after a heartbeat", testRestartAfterHeartbeat},
 		{"restart between transactions", testRestartBetweenTransactions},
 		{"first start", testFirstStart},
+		{"slot of another connector", testSlotOfAnotherConnector},
+		{"heartbeat beside another connector", testHeartbeatBesideAnotherConnector},
+		{"another schema", testAnotherSchema},
+		{"move from the transport", testMoveFromTheTransport},
+		{"overtaking", testOvertaking},
 		{"missing topics", testMissingTopics},
 		{"invalid topic", testInvalidTopic},
 		{"large payload", testLargePayload},
@@ -59,17 +64,14 @@ func testFirstStart(t *testing.T, w *kafkatest.Connect) {
 	var status struct{ Connector struct{ State string } }
 	require.NoError(t, p.Call(http.MethodGet, "/status", nil, &status))
 	require.Equal(t, "RUNNING", status.Connector.State)
-	var ready []string
-	require.NoError(t, p.db.Raw(p.guide("SELECT slot_name")).Scan(&ready).Error)
-	require.Empty(t, ready)
+	early := p.sendTest()
 	p.enqueue("too early")
 
 	require.NoError(t, open.Commit().Error)
-	require.NoError(t, p.AwaitStreaming())
+	p.awaitTest()
+	require.False(t, p.arrived(early))
 	p.enqueue("in time")
-	monitor := rig.Begin(t, p.db)
-	rig.Exec(t, monitor, "SET LOCAL ROLE pg_monitor")
-	require.Equal(t, "debezium", rig.Scalar[string](t, monitor, p.guide("SELECT slot_name")))
+	require.Len(t, rig.Records(t, p.db), 2, "a test message was left in the table")
 	p.expect("in time")
 }
 

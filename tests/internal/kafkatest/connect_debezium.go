@@ -1,6 +1,7 @@
 package kafkatest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,11 @@ func (w *Connect) PrepareDebezium(name, dsn string) (*Connector, error) {
 	if err := c.SetDatabase(dsn); err != nil {
 		return nil, err
 	}
-	_, err = c.runGuide("CREATE PUBLICATION")
+	publication, err := GuideBlock("CREATE PUBLICATION")
+	if err != nil {
+		return nil, err
+	}
+	_, err = c.run(publication)
 	return c, err
 }
 
@@ -79,19 +84,15 @@ func (c *Connector) SetDatabase(dsn string) error {
 	return nil
 }
 
-// runGuide runs a statement of the guide, and returns the number of its rows.
-func (c *Connector) runGuide(start string) (int64, error) {
-	statement, err := GuideBlock(start)
-	if err != nil {
-		return 0, err
-	}
+// run runs a statement, and returns the number of its rows.
+func (c *Connector) run(statement string, args ...any) (int64, error) {
 	ctx := context.Background()
 	conn, err := pgx.Connect(ctx, c.dsn)
 	if err != nil {
 		return 0, err
 	}
 	defer conn.Close(ctx)
-	result, err := conn.Exec(ctx, statement)
+	result, err := conn.Exec(ctx, statement, args...)
 	return result.RowsAffected(), err
 }
 
@@ -115,10 +116,13 @@ func (c *Connector) Apply() error { return c.Call(http.MethodPut, "/config", c.S
 // Delete removes the connector from the worker, and leaves its slot and its offsets.
 func (c *Connector) Delete() error { return c.Call(http.MethodDelete, "", nil, nil) }
 
-// AwaitStreaming waits until the guide's query says that the connector reads the log.
+// AwaitStreaming waits until the connector's slot is being read. Unlike the guide's test message,
+// it writes nothing to the log, and does not show that anything is published.
 func (c *Connector) AwaitStreaming() error {
 	return c.worker.await(func() error {
-		rows, err := c.runGuide("SELECT slot_name")
+		rows, err := c.run(`SELECT FROM pg_replication_slots JOIN pg_stat_replication
+			ON pid = active_pid WHERE slot_name = $1 AND state = 'streaming'`,
+			cmp.Or(c.Settings["slot.name"], "debezium"))
 		if err == nil && rows == 0 {
 			return errors.New(c.Name + " is not streaming")
 		}
