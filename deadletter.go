@@ -47,3 +47,49 @@ func (p *Processor) handleDead(ctx context.Context, s *Summary, meanwhile func()
 		s.LastError = dbconn.ErrorCode(err)
 	}
 }
+
+// maxFailedSweeps is how many sweeps with failed DeadLetter calls one ProcessAll makes. The second
+// is for the messages that died during the first.
+const maxFailedSweeps = 2
+
+// deadSweeps makes the DeadLetter calls of one ProcessAll.
+type deadSweeps struct {
+	processor *Processor
+	total     *Summary // of the ProcessAll
+	begun     bool     // whether there has been a sweep
+	covered   int      // total.dead() when the last sweep began
+	failed    int      // the number of sweeps in which a call has failed
+}
+
+// during calls the DeadLetter functions while deliver runs, and then sweeps up the rest, calling
+// deliver again if that takes long. It reports whether any call has committed.
+func (s *deadSweeps) during(ctx context.Context, deliver func()) (handled bool) {
+	runner := s.processor.dead
+	before := runner.Handled()
+	stop := runner.Start(ctx) // a backlog must not keep the functions waiting
+	deliver()
+	for s.needed() {
+		s.sweep(ctx, deliver)
+	}
+	stop()
+	s.total.DeadLetterErrors += runner.TakeFailed()
+	return runner.Handled() > before
+}
+
+// needed reports whether to sweep. Sweeps also retry failed calls, which may always be due. So
+// after the first, only messages that have died in this ProcessAll cause another. With a slow
+// function that keeps failing, every sweep may last until the next message dies, so sweeps with
+// failures are limited too.
+func (s *deadSweeps) needed() bool {
+	return !s.begun || s.covered < s.total.dead() && s.failed < maxFailedSweeps
+}
+
+func (s *deadSweeps) sweep(ctx context.Context, meanwhile func()) {
+	s.begun, s.covered = true, s.total.dead()
+	failedCalls := s.processor.dead.Failed()
+	before := failedCalls()
+	s.processor.handleDead(ctx, s.total, meanwhile)
+	if failedCalls() > before {
+		s.failed++
+	}
+}
