@@ -60,6 +60,9 @@ main)
 	listed=$(go list $plain $long $divided $elsewhere)
 	others=$(go list work | grep -vxF "$listed")
 	run "$@" $plain
+	# The long part runs these three in full.
+	run -short "$@" ./tests/mix ./tests/schema
+	run -run '^TestABurstAfterAQuietTime$' "$@" ./tests/cost
 	detect_races
 	run -run "$concurrent" "$@" $divided
 	run "$@" ./tests/worker ./transports/amqp ./tests/chaos ./tests/reports $others
