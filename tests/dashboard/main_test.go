@@ -24,8 +24,7 @@ func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 
 func runTests(m *testing.M) int {
 	if flag.Parse(); testing.Short() {
-		fmt.Println("left to make test-all: a browser")
-		return 0
+		return rig.Main(m) // Open skips each test
 	}
 	var err error
 	if chromium, err = browser.Start(); err != nil {

@@ -37,9 +37,6 @@ func (c *client) OutboxMessages(_ context.Context, ch outbox.Change) ([]outbox.M
 func eachEngine(t *testing.T, model any, test func(t *testing.T, db *gorm.DB)) {
 	t.Helper()
 	for _, engine := range rig.Engines {
-		if testing.Short() && (engine.Name == "mysql" || engine.Name == "mariadb") {
-			continue
-		}
 		t.Run(engine.Name, func(t *testing.T) {
 			db := engine.Open(t, gorm.Config{})
 			require.NoError(t, db.Use(outbox.Plugin{}))

@@ -54,10 +54,10 @@ var workshop = []any{&maker{}, &label{}, &gadget{}, &part{}, &seat{}, &order{}, 
 func eachPair(t *testing.T, models []any, test func(p *pair)) {
 	t.Helper()
 	for _, engine := range rig.Engines {
-		if testing.Short() && engine.Name != "sqlite" { // each statement refills two databases
-			continue
-		}
 		t.Run(engine.Name, func(t *testing.T) {
+			if engine.Name != "sqlite" {
+				rig.Long(t, "two databases that are refilled for each statement")
+			}
 			t.Parallel()
 			p := &pair{t: t, key: new(int64), refused: map[string]int{}}
 			p.spies, p.unwatched = map[*gorm.DB]*spy{}, map[*gorm.DB]*gorm.DB{}

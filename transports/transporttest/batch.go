@@ -22,7 +22,7 @@ func checkBatch(t *testing.T, c Case) {
 	transport, p := c.open(t)
 	b, ok := transport.(batcher)
 	if !ok {
-		return
+		t.Skip("the transport is not an outbox.Batch")
 	}
 	ds := batchOf(c, 0)
 	checkAccepted(t, c, sendBatch(t, b, ds))

@@ -31,8 +31,11 @@ const (
 	stallTime = time.Second  // timeout of a batch that gets no complete response
 )
 
+const lacksFault = "the test double cannot produce this fault"
+
 // checkBatchFaults checks that a batch reports the true outcome of each message.
 func checkBatchFaults(t *testing.T, c Case) {
+	checked := false
 	for name, check := range map[string]func(*testing.T, batcher, *BatchFaults, []outbox.Delivery){
 		"disconnect": func(t *testing.T, b batcher, f *BatchFaults, ds []outbox.Delivery) {
 			checkLost(t, b, f, f.Disconnect, ds)
@@ -44,10 +47,11 @@ func checkBatchFaults(t *testing.T, c Case) {
 	} {
 		applies := true
 		t.Run(name, func(t *testing.T) {
+			defer func() { checked = checked || !t.Skipped() }()
 			transport, p := c.open(t)
 			b, ok := transport.(batcher)
 			if applies = ok && p.Batch != nil; !applies {
-				return
+				t.Skip("needs an outbox.Batch and Provider.Batch")
 			}
 			if p.Batch.Copies == nil {
 				t.Fatal("transporttest: BatchFaults needs Copies")
@@ -56,8 +60,11 @@ func checkBatchFaults(t *testing.T, c Case) {
 			check(t, b, p.Batch, batchOf(c, together))
 		})
 		if !applies {
-			return
+			break
 		}
+	}
+	if !checked {
+		t.Skip("no fault applies")
 	}
 }
 
@@ -66,7 +73,7 @@ func checkLost(
 	t *testing.T, b batcher, f *BatchFaults, fault func(*outbox.Delivery), ds []outbox.Delivery,
 ) {
 	if fault == nil {
-		return
+		t.Skip(lacksFault)
 	}
 	fault(&ds[odd])
 	results := sendWithin(b, ds, stallTime)
@@ -79,7 +86,7 @@ func checkLost(
 
 func checkStall(t *testing.T, b batcher, f *BatchFaults, ds []outbox.Delivery) {
 	if f.Stall == nil {
-		return
+		t.Skip(lacksFault)
 	}
 	f.Stall(&ds[odd])
 	results := sendWithin(b, ds, stallTime)
@@ -95,7 +102,7 @@ func checkStall(t *testing.T, b batcher, f *BatchFaults, ds []outbox.Delivery) {
 // connection to refuse a message. The second attempt must find the one at fault.
 func checkRefuseOne(t *testing.T, b batcher, f *BatchFaults, ds []outbox.Delivery) {
 	if f.Refuse == nil {
-		return
+		t.Skip(lacksFault)
 	}
 	f.Refuse(&ds[odd])
 	bad := ds[odd].MessageID

@@ -104,9 +104,12 @@ func Run(t *testing.T, c Case) {
 		{name: "goroutines", run: checkGoroutines},
 		{name: "private", run: checkPrivate},
 	} {
-		if !check.not {
-			t.Run(check.name, func(t *testing.T) { check.run(t, c) })
-		}
+		t.Run(check.name, func(t *testing.T) {
+			if check.not {
+				t.Skip("the Case excludes this check")
+			}
+			check.run(t, c)
+		})
 	}
 }
 

@@ -15,8 +15,7 @@ var shared *Browser
 
 func TestMain(m *testing.M) {
 	if flag.Parse(); testing.Short() {
-		fmt.Println("left to make test-all: a browser")
-		return
+		os.Exit(m.Run()) // Open skips each test
 	}
 	var err error
 	if shared, err = Start(); err != nil {

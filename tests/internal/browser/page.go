@@ -26,7 +26,8 @@ type Page struct {
 }
 
 // Open opens a tab, which is closed with the test. The test fails if the console has warnings or
-// errors by then, such as violations of the Content-Security-Policy.
+// errors by then, such as violations of the Content-Security-Policy. With -short, Open skips the
+// test, and b may be nil.
 func (b *Browser) Open(t testing.TB) *Page {
 	t.Helper()
 	p := b.open(t)
@@ -42,6 +43,9 @@ func (b *Browser) Open(t testing.TB) *Page {
 // open opens a tab without a check of its console.
 func (b *Browser) open(t testing.TB) *Page {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("left to make test-all: a browser")
+	}
 	ctx, closeTab := chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext())
 	t.Cleanup(closeTab)
 	p := &Page{TB: t, ctx: ctx, status: http.StatusOK, refused: map[string]bool{}}
