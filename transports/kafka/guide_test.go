@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestTheGuide runs the code of docs/brokers.md.
+// TestTheGuide sets the transport up as docs/kafka.md does.
 func TestTheGuide(t *testing.T) {
 	check := func(err error) { t.Helper(); require.NoError(t, err) }
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
