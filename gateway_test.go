@@ -1,0 +1,42 @@
+package outbox_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/outboxtest"
+	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// A proxy can respond with 504 after the provider behind it has accepted the message.
+func TestTheSampleGatewaySendsAtMostOnce(t *testing.T) {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		w.WriteHeader(http.StatusGatewayTimeout)
+	}))
+	defer server.Close()
+	db := sqlitetest.Open(t)
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, outbox.Message{Topic: "sms"})
+		return err
+	}))
+	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{Topics: map[string]outbox.TopicConfig{
+		"sms": {Transport: Gateway{server.URL, server.Client()}, AtMostOnce: true},
+	}})
+	require.NoError(t, err)
+	for range 3 {
+		p.ProcessAll(t.Context())
+		outboxtest.Elapse(t, db, time.Hour)
+	}
+	require.EqualValues(t, 1, requests.Load())
+	var r outbox.Record
+	require.NoError(t, db.Take(&r).Error)
+	require.Equal(t, "outcome_unknown", *r.LastErrorCategory)
+}
