@@ -14,19 +14,20 @@ import (
 	"gorm.io/gorm"
 )
 
-func eraseSubject(db *gorm.DB, subject string) (done bool, err error) {
+func eraseSubject(db *gorm.DB, tenant, subject string) (done bool, err error) {
 	var ids []int64
 	err = db.Table("outbox").Where(datatypes.JSONQuery("headers").Equals(subject, "subject")).
-		Pluck("id", &ids).Error
+		Where("tenant_id = ?", tenant).Pluck("id", &ids).Error
 	if err != nil || len(ids) == 0 {
 		return err == nil, err
 	}
-	_, err = outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{IDs: ids}})
+	filter := outbox.Filter{TenantID: tenant, IDs: ids}
+	_, err = outbox.Redact(db, outbox.CancelOptions{Filter: filter})
 	return false, err
 }
 
 func fallBackWithSubject(tx *gorm.DB, r outbox.Record) error {
-	sms := outbox.Message{Topic: "sms", Recipient: r.Recipient, Payload: r.Payload}
+	sms := outbox.Message{Topic: "sms", TenantID: r.TenantID, Recipient: r.Recipient, Payload: r.Payload}
 	if subject, ok := r.Headers["subject"].(string); ok {
 		sms.Headers = map[string]string{"subject": subject}
 	}
@@ -64,7 +65,7 @@ func erasesBySubject(t *testing.T, db *gorm.DB) {
 		return n
 	}
 	erased := func() bool {
-		done, err := eraseSubject(db, "77")
+		done, err := eraseSubject(db, "", "77")
 		assert.NoError(t, err)
 		return done
 	}
@@ -95,4 +96,25 @@ func erasesBySubject(t *testing.T, db *gorm.DB) {
 	rig.Await(t, "the erasure is complete", erased)
 	require.Zero(t, mentions("Ana"))
 	require.Equal(t, 3, mentions("Bea"))
+}
+
+func TestErasureBySubjectStaysInItsTenant(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		for _, tenant := range []string{"north", "", "south"} {
+			rig.Enqueue(t, db, outbox.Message{
+				Topic: "email", TenantID: tenant, Headers: map[string]string{"subject": "77"},
+			})
+		}
+		for last, tenant := range []string{"north", ""} {
+			for _, want := range []bool{false, true} {
+				done, err := eraseSubject(db, tenant, "77")
+				require.NoError(t, err)
+				require.Equal(t, want, done)
+			}
+			for i, r := range rig.Records(t, db) {
+				require.Equal(t, i <= last, r.RedactedAt != nil, r.TenantID)
+				require.Equal(t, i > last, r.Status == outbox.StatusPending, r.TenantID)
+			}
+		}
+	})
 }
