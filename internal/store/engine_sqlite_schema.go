@@ -27,6 +27,15 @@ SELECT 'index ' || i.name FROM t JOIN sqlite_master AS i ON i.tbl_name = t.name 
 UNION ALL
 SELECT 'guard ' || g.name FROM t JOIN sqlite_master AS g ON g.tbl_name = t.name AND g.type = 'trigger'`
 
+// sqliteDefects is like postgresDefects. SQLite generates a key only if its type is integer.
+const sqliteDefects = `
+WITH t AS (SELECT name FROM sqlite_master WHERE type = 'table' AND name = ?)
+SELECT 'id', '', '' FROM t JOIN pragma_table_info(t.name) AS c
+WHERE c.name = 'id' AND lower(c.type) <> 'integer'
+UNION ALL
+SELECT upper(o.type), o.name, o.tbl_name FROM t JOIN sqlite_master AS o ON lower(o.tbl_name) <> lower(t.name)
+WHERE o.type IN ('index', 'trigger') AND o.name IN ?`
+
 func (sqlite) lacks(s *Store, db *gorm.DB, i index) (create string, err error) {
 	has, err := readCatalogue(db, sqliteCatalogue, s.options.Table)
 	if err != nil || has["index "+i.name] {

@@ -1,0 +1,84 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+
+	"github.com/gorm-outbox/outbox/internal/dbconn"
+	"gorm.io/gorm"
+)
+
+// defect is a fault of the table that a migration cannot repair. Its kind is "id" if the table
+// generates no ids. Otherwise it is "INDEX" or "TRIGGER", and another table has one with a name
+// that the outbox needs, so that CREATE IF NOT EXISTS does nothing.
+type defect struct{ kind, name, table string }
+
+// TableObstacles returns the part of Obstacles that is about faults of the tables which a migration
+// leaves as they are. It reads only the catalogue.
+func (s *Store) TableObstacles(ctx context.Context, db *gorm.DB) []string {
+	found, _ := s.tableObstacles(dbconn.Session(ctx, db))
+	return found
+}
+
+func (s *Store) tableObstacles(db *gorm.DB) ([]string, error) {
+	if mocked(db) {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(db.Statement.Context, obstaclesWithin)
+	defer cancel()
+	db = dbconn.Session(ctx, db)
+	schema, table := s.split()
+	names := []string{s.guardName()}
+	for _, i := range s.indexes() {
+		names = append(names, i.name)
+	}
+	switch s.engine.(type) {
+	case postgres:
+		return readDefects(db, postgresDefects, schema, table, names)
+	case sqlite:
+		return readDefects(db, sqliteDefects, table, names)
+	case mysql: // each table has its own index names, and AutoMigrate cannot create the outbox
+		return s.collationObstacles(db)
+	}
+	return nil, nil
+}
+
+func readDefects(db *gorm.DB, query string, args ...any) ([]string, error) {
+	var all []defect
+	err := collect(db, func(rows *sql.Rows) error {
+		var d defect
+		err := rows.Scan(&d.kind, &d.name, &d.table)
+		all = append(all, d)
+		return err
+	}, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	return describeDefects(all), nil
+}
+
+// describeDefects returns one text for each cause.
+func describeDefects(all []defect) (texts []string) {
+	var drops, tables []string
+	for _, d := range all {
+		if d.kind == "id" {
+			texts = append(texts, "the table generates no ids, as when AutoMigrate has created "+
+				"it, so Enqueue fails; drop it if it is empty, and migrate the outbox before any "+
+				"AutoMigrate that reaches outbox.Record")
+			continue
+		}
+		drops = append(drops, "DROP "+d.kind+" "+d.name)
+		if !slices.Contains(tables, d.table) {
+			tables = append(tables, d.table)
+		}
+	}
+	if drops != nil {
+		texts = append(texts, "the table lacks indexes or its trigger, because their names are "+
+			"taken by "+strings.Join(tables, " and ")+", so Enqueue with a key can fail and "+
+			"claims can be slow; if that is a renamed outbox, migrate again after you run: "+
+			strings.Join(drops, "; "))
+	}
+	return texts
+}

@@ -1,0 +1,70 @@
+package schema
+
+import (
+	"log"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// startUp returns what Migrate, MigrationPlan and NewProcessor each log. None of them may fail.
+func startUp(t *testing.T, db *gorm.DB) []string {
+	t.Helper()
+	var migrated, planned strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&migrated)
+	require.NoError(t, db.Transaction(outbox.Migrate))
+	log.SetOutput(&planned)
+	_, err := outbox.MigrationPlan(db)
+	require.NoError(t, err)
+	return []string{migrated.String(), planned.String(), warnings(t, db)}
+}
+
+// requireRepaired checks that nothing is logged or missing, and that keys work.
+func requireRepaired(t *testing.T, db *gorm.DB) {
+	t.Helper()
+	require.Equal(t, []string{"", "", ""}, startUp(t, db))
+	steps, err := outbox.MigrationPlan(db)
+	require.NoError(t, err)
+	require.Empty(t, steps)
+	require.True(t, rig.Enqueue(t, db, rig.Keyed("a", "", "key"))[0].New)
+	require.False(t, rig.Enqueue(t, db, rig.Keyed("a", "", "key"))[0].New)
+}
+
+func TestARenamedOutboxThatKeepsTheIndexNamesIsReported(t *testing.T) {
+	onPostgresAndSQLite(t, outbox.Plugin{}, func(t *testing.T, db *gorm.DB) {
+		rig.Exec(t, db, "ALTER TABLE outbox RENAME TO outbox_old")
+		logs := startUp(t, db)
+		for _, logged := range logs {
+			require.Equal(t, 1, strings.Count(logged, "taken by outbox_old,"), logged)
+		}
+		remedy := regexp.MustCompile(`run: (.*)"`).FindStringSubmatch(logs[0])[1]
+		for statement := range strings.SplitSeq(remedy, "; ") {
+			rig.Exec(t, db, statement)
+		}
+		requireRepaired(t, db)
+	})
+}
+
+func TestAnOutboxInAnotherSchemaTakesNoIndexNames(t *testing.T) {
+	db := rig.NewPostgres(t, gorm.Config{})
+	rig.Exec(t, db, "CREATE SCHEMA archive")
+	rig.Exec(t, db, "ALTER TABLE outbox SET SCHEMA archive")
+	requireRepaired(t, db)
+}
+
+func TestAnOutboxThatAutoMigrateCreatedIsReported(t *testing.T) {
+	onPostgresAndSQLite(t, outbox.Plugin{SkipMigrate: true}, func(t *testing.T, db *gorm.DB) {
+		require.NoError(t, db.AutoMigrate(&mailedInvoice{}))
+		for _, logged := range startUp(t, db) {
+			require.Equal(t, 1, strings.Count(logged, "AutoMigrate has created it"), logged)
+		}
+		require.NoError(t, db.Migrator().DropTable("outbox"))
+		requireRepaired(t, db)
+	})
+}
