@@ -32,6 +32,7 @@ type StatusConfig struct {
 	OnError func(context.Context, error)
 	// Logger logs why a report was not recorded, without its content. If nil, nothing is logged,
 	// except that without OnError a failure of Plugin.Undelivered goes to slog.Default().
+	// Requests that get status 401 cause at most one warning a minute.
 	Logger *slog.Logger
 }
 
