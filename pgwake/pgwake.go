@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -49,6 +50,11 @@ func (noNotifications) Error() string {
 // Code returns what the processor logs, which is never the text of an error.
 func (noNotifications) Code() string { return "no_notifications_behind_pooler" }
 
+// errNotPgx has the cause and the remedy in its code, because the processor logs nothing else.
+var errNotPgx = &policy.Failure{
+	Code: "driver_hides_pgx:give_pgwake_an_unwrapped_pgx_pool", Class: policy.Permanent,
+}
+
 // Listener is an [outbox.Listener] for PostgreSQL. It holds one connection while it listens, and
 // pings the server on it after 30 seconds without a notification.
 type Listener struct{ pool *sql.DB }
@@ -58,6 +64,9 @@ var _ outbox.Listener = (*Listener)(nil)
 // New returns a Listener that uses db's connection pool, without connecting. The pool must use pgx,
 // as gorm.io/driver/postgres does. Listen holds one connection, so New rejects a pool that is
 // limited to one.
+//
+// If the driver is wrapped, as for tracing, its connections need a method Raw() driver.Conn.
+// Otherwise the processor logs driver_hides_pgx and polls; pass a handle without the wrapper.
 func New(db *gorm.DB) (*Listener, error) {
 	if db == nil || db.Config == nil {
 		return nil, errors.New("pgwake: the handle is nil")
@@ -86,7 +95,8 @@ func (l *Listener) Listen(ctx context.Context, channel string, heard func()) err
 	err = session.Raw(func(driverConn any) error {
 		conn, ok := pgxConn(driverConn)
 		if !ok {
-			ended = fmt.Errorf("pgwake: the pool has connections of type %T, not pgx's", driverConn)
+			ended = fmt.Errorf("pgwake: the pool has connections of type %T, not pgx's: %w",
+				driverConn, errNotPgx)
 			return nil
 		}
 		ended = l.listen(ctx, conn, channel, heard)
