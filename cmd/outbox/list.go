@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -36,6 +37,8 @@ If no index applies, the search stops after half a second and the command prints
 continue. With --json, it searches to the end.
 
 STATUS is "pending, expired" if a message has expired and no processor has marked it yet.
+LAST ERROR has "reported:CODE" if the provider has reported a failure or a bounce. --code
+selects only by the code of an attempt.
 
 JSON: an array of records with all columns except the lease token. Payload, headers and
 recipient are included only with --reveal.`,
@@ -167,7 +170,7 @@ func recordTable(w io.Writer, records []outbox.Record, reveal bool) {
 		cells := []any{
 			r.ID, r.TenantID, r.Topic, r.Type, status(r),
 			fmt.Sprintf("%d/%d", r.Attempts, r.MaxAttempts), stamp(&r.CreatedAt),
-			stamp(due), stamp(ended), lastError(r),
+			stamp(due), stamp(ended), errorOrReport(r),
 		}
 		if reveal {
 			cells = append(cells, r.Recipient, string(headers(r)), string(r.Payload))
@@ -186,6 +189,16 @@ func status(r outbox.Record) string {
 		return string(r.Status) + ", bounced"
 	}
 	return string(r.Status)
+}
+
+// errorOrReport returns the last error and, if the message did not arrive, its report's code.
+func errorOrReport(r outbox.Record) string {
+	undelivered := r.ReportStatus != nil &&
+		(*r.ReportStatus == outbox.ReportFailed || *r.ReportStatus == outbox.ReportBounced)
+	if !undelivered || r.ReportCode == nil || *r.ReportCode == "" {
+		return lastError(r)
+	}
+	return strings.TrimPrefix(lastError(r)+",reported:"+*r.ReportCode, ",")
 }
 
 func lastError(r outbox.Record) string {
