@@ -34,7 +34,7 @@ func (f *Fleet) report(w http.ResponseWriter, r *http.Request, next string, all 
 			Template: "fleet/incomplete", Title: "The change is incomplete", Parts: all,
 		})
 	default:
-		goTo(w, r, next, all.json())
+		goTo(w, r, f.landing(r, next, r.PostForm), all.json())
 	}
 }
 

@@ -77,6 +77,11 @@ func (l layout) List(q url.Values) string {
 	return l.With("messages", q)
 }
 
+// BackToLanes returns the relative URL for leaving the form of a lane.
+func (l layout) BackToLanes() string {
+	return l.Root + l.site.landing(l.request, "lanes", l.request.URL.Query())
+}
+
 // Prose splits a text for the template "prose". The records that it mentions are links, except the
 // one of the page.
 func (l layout) Prose(text string) []piece {
@@ -174,7 +179,7 @@ func (s *site) change(
 			s.fail(w, r, err)
 			return
 		}
-		goTo(w, r, next, data)
+		goTo(w, r, s.landing(r, next, r.PostForm), data)
 	}
 }
 

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -109,6 +110,7 @@ func (s *tenantShares) of(
 	if s.topics == nil {
 		s.topics = map[string]keptShares{}
 	}
+	topic = strings.Clone(topic) // Fiber reuses the memory of a request's strings
 	s.topics[topic] = keptShares{shares, time.Now().Add(fresh + 20*time.Since(began))}
 	return shares, nil
 }
