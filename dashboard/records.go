@@ -37,6 +37,8 @@ func (t table) Buttons() (buttons []button) {
 		verbs = []Verb{Redrive, sendAgain, Cancel, redact, Purge}
 	} else if slices.Equal(t.Query["status"], []string{string(outbox.StatusSent)}) {
 		verbs = []Verb{sendAgain, Purge}
+	} else if t.Query.Has("report") && !t.Query.Has("status") {
+		verbs = []Verb{sendAgain, Redrive, Cancel, Purge}
 	}
 	for _, verb := range verbs {
 		if t.allows(verb) && t.Page.May(verb, t.Query.Get("topic"), t.Query.Get("tenant")) {
