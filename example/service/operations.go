@@ -35,7 +35,8 @@ func newDashboard(db *gorm.DB) (*dashboard.Handler, error) {
 	})
 }
 
-// newTelemetry adds the outbox's metrics to Prometheus's default registry.
+// newTelemetry adds the outbox's metrics to Prometheus's default registry. Call it before
+// openDatabase, because it makes the plugin count undelivered emails.
 func newTelemetry() (*oteloutbox.Telemetry, error) {
 	// The alert rules expect names of this form.
 	exporter, err := prometheus.New(
@@ -44,7 +45,9 @@ func newTelemetry() (*oteloutbox.Telemetry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return oteloutbox.New(oteloutbox.Options{
-		MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter)),
-	})
+	provider := metric.NewMeterProvider(metric.WithReader(exporter))
+	if err := countUndelivered(&plugin, provider.Meter("shop"), "email"); err != nil {
+		return nil, err
+	}
+	return oteloutbox.New(oteloutbox.Options{MeterProvider: provider})
 }
