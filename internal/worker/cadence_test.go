@@ -1,0 +1,90 @@
+package worker
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCadence(t *testing.T) {
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	soon := now.Add(ms)
+	idle := newCadence(time.Second, 0)
+	woken := idle.woken(now)
+	answered := woken.answered(soon)
+	late := answered.elapsed(20 * ms)
+	answeredWith := func(interval, batchWait time.Duration) cadence {
+		return newCadence(interval, batchWait).woken(now).answered(soon)
+	}
+	for name, c := range map[string]struct {
+		got     cadence
+		pause   time.Duration
+		polling polling
+	}{
+		"idle":              {idle.elapsed(time.Second), time.Second, pollRarely},
+		"woken":             {woken, firstPause, pollRarely},
+		"not yet committed": {woken.elapsed(firstPause), 2 * firstPause, pollForKeys},
+		"answered":          {answered, 20 * ms, pollRarely},
+		"rounds go on":      {late, 40 * ms, pollFirst},
+		"an earlier answer": {woken.answered(now.Add(-ms)), firstPause, pollRarely},
+		"a late answer":     {woken.freed(80 * ms).answered(soon), 80 * ms, pollRarely},
+		"two wake-ups":      {woken.woken(soon).answered(soon), firstPause, pollRarely},
+		"nudged":            {woken.nudged(soon, 2*ms).answered(soon), 4 * ms, pollForKeys},
+		"busy":              {idle.nudged(now, 50*ms), 60 * ms, pollForKeys},
+		"tokens are back":   {late.elapsed(5 * ms), 10 * ms, pollForKeys},
+		"a key is free":     {late.freed(40 * ms), 40 * ms, pollForKeys},
+		"a retry":           {late.returned(), firstPause, pollFirst},
+		"a retry is found":  {answered.returned().answered(soon), firstPause, pollRarely},
+		"nothing skipped":   {idle.returned(), time.Second, pollRarely},
+		"a short interval":  {answeredWith(8*ms, 0), 2 * ms, pollRarely},
+		"quick batches":     {answeredWith(time.Second, ms), 24 * ms, pollRarely},
+		"patient batches":   {answeredWith(time.Second, time.Second), 60 * ms, pollRarely},
+	} {
+		require.Equal(t, c.pause, c.got.pause, name)
+		require.Equal(t, c.polling, c.got.pollingFor(false, false, 0), name)
+		require.Equal(t, pollFirst, c.got.pollingFor(true, false, 0), "%s, with keys", name)
+		require.NotEqual(t, pollFirst, c.got.pollingFor(true, true, 0), "%s, fair", name)
+		require.NotEqual(t, pollFirst, c.got.pollingFor(true, false, 1000), "%s, a backlog", name)
+	}
+	require.True(t, woken.answers(now.Add(-ms)))
+	require.False(t, woken.answers(now.Add(-time.Second)))
+	require.False(t, answered.answers(now))
+}
+
+// statements returns the number of claims of both sources, and that of polls.
+func (o *office) statements() (claims, polls int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.claims) + len(o.ordered), o.asked
+}
+
+func TestALoneMessageTakesOneClaimAndFewPolls(t *testing.T) {
+	for _, key := range []string{"", "a"} {
+		synctest.Test(t, func(t *testing.T) {
+			o := openOffice(t, 1, key, func(cfg *Config) {
+				cfg.Send = sendFor(100 * ms)
+				delete(cfg.Topics, "mail")
+			})
+			claimed, polled := o.statements()
+			o.enqueue(ms/10, letter{topic: "orders"})
+			o.sendsWithin(t, time.Second, 1)
+			claims, polls := o.statements()
+			require.Equal(t, 1, claims-claimed, "key %q", key)
+			require.LessOrEqual(t, polls-polled, 7, "key %q", key)
+		})
+	}
+}
+
+func TestOtherPoolsPauseWhenOneHasFoundTheMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := openOffice(t, 1, "", nil)
+		o.enqueue(ms/10, letter{topic: "orders"})
+		o.sendsWithin(t, ms, 1)
+		claimed, polled := o.statements()
+		elapse(15 * ms)
+		claims, polls := o.statements()
+		require.Equal(t, claimed+polled, claims+polls)
+	})
+}
