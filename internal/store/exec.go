@@ -51,7 +51,7 @@ func execute(db *gorm.DB, statement string, args ...any) *gorm.DB {
 func collect(db *gorm.DB, scan func(*sql.Rows) error, statement string, args ...any) error {
 	statement, args = numberedParams(statement, args)
 	began := time.Now()
-	rows, err := db.Raw(statement+planComment(db), args...).Rows()
+	rows, err := raw(db, statement+planComment(db), args).Rows()
 	err = scanAll(rows, err, scan)
 	dbconn.DiscardAfter(db, err, began)
 	return err
