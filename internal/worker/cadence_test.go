@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -86,5 +87,37 @@ func TestOtherPoolsPauseWhenOneHasFoundTheMessage(t *testing.T) {
 		elapse(15 * ms)
 		claims, polls := o.statements()
 		require.Equal(t, claimed+polled, claims+polls)
+	})
+}
+
+func TestAProcessIsNotWokenByItsOwnAnnouncement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listening := make(chan func(), 1)
+		o := openOffice(t, 1, "", func(cfg *Config) {
+			cfg.Listen = func(ctx context.Context, heard func()) error {
+				listening <- heard
+				<-ctx.Done()
+				return nil
+			}
+		})
+		heard := <-listening
+		o.enqueue(ms/10, letter{topic: "orders"})
+		o.sendsWithin(t, ms, 1)
+		claimed, polled := o.statements()
+		heard()
+		elapse(2 * ms)
+		claims, polls := o.statements()
+		require.Equal(t, claimed+polled, claims+polls)
+
+		o.insert(time.Now(), letter{topic: "orders"})
+		heard() // a second one is from another process
+		o.sendsWithin(t, ms, 2)
+
+		elapse(time.Minute)
+		o.enqueue(ms/10, letter{topic: "orders"})
+		o.sendsWithin(t, 12*ms, 3)
+		o.insert(time.Now(), letter{topic: "orders"})
+		heard() // and so is a late one
+		o.sendsWithin(t, ms, 4)
 	})
 }

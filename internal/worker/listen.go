@@ -29,7 +29,7 @@ func (w *Worker) listen(ctx context.Context) {
 		if failed.CompareAndSwap(true, false) {
 			w.shared.cfg.Logger.Info("outbox: listening again", "table", w.shared.cfg.Table)
 		}
-		w.Wake()
+		w.wakeUnlessEcho()
 	}
 	first := min(listenPause, w.shared.cfg.PollInterval)
 	for wait := first; ctx.Err() == nil; wait = min(2*wait, maxListenPause) {
@@ -50,6 +50,22 @@ func (w *Worker) listen(ctx context.Context) {
 		}
 		sleep.For(ctx, wait)
 	}
+}
+
+// echoWithin is how soon a process usually hears its own announcement.
+const echoWithin = 10 * time.Millisecond
+
+// wakeUnlessEcho is Wake for an announcement. It ignores the first one just after a call of Wake,
+// which is probably about the same message. If it is not, the rounds that follow that call find the
+// other message too.
+func (w *Worker) wakeUnlessEcho() {
+	within := min(echoWithin, w.shared.cfg.PollInterval/4)
+	w.eachPipeline(func(l *pipeline) {
+		if time.Since(l.wokenAt) >= within {
+			signal(l.woken)
+		}
+		l.wokenAt = time.Time{}
+	})
 }
 
 // errListenerEnded is the failure of a listener that has returned nil or ended its goroutine.

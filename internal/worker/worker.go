@@ -43,7 +43,11 @@ func (w *Worker) Counts() func() Summary { return w.totals.summary }
 
 // Wake makes every claim loop poll immediately.
 func (w *Worker) Wake() {
-	w.eachPipeline(func(l *pipeline) { signal(l.woken) })
+	now := time.Now()
+	w.eachPipeline(func(l *pipeline) {
+		l.wokenAt = now
+		signal(l.woken)
+	})
 }
 
 // Nudge is Wake for a process that enqueues continuously. waited is how long the first message has
