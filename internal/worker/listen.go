@@ -19,9 +19,11 @@ const (
 )
 
 // listen calls Config.Listen until ctx ends, and repeats the call after a failure. It logs failures
-// at most once a minute, because an outage of the database is logged separately.
+// at most once a minute, because an outage of the database is logged separately. A permanent
+// failure, such as an unsuitable driver, is logged only once.
 func (w *Worker) listen(ctx context.Context) {
 	var logged time.Time
+	var permanent bool     // the failure that was logged last
 	var failed atomic.Bool // a failure was logged, and nothing heard since
 	var worked atomic.Bool // the current call has heard something
 	heard := func() {
@@ -39,8 +41,11 @@ func (w *Worker) listen(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if now := time.Now(); now.Sub(logged) >= outageLogEvery {
+		known := permanent && failed.Load()
+		if now := time.Now(); !known && now.Sub(logged) >= outageLogEvery {
 			logged = now
+			failure, _ := policy.AsFailure(err)
+			permanent = failure.Class == policy.Permanent
 			failed.Store(true)
 			w.shared.cfg.Logger.Warn("outbox: not listening, polling instead",
 				"table", w.shared.cfg.Table, "error", dbconn.ErrorCode(err))
