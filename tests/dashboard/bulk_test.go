@@ -13,6 +13,7 @@ import (
 
 // TestRedriveACause sends all messages again that failed for one reason, while messages change.
 func TestRedriveACause(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	withAndWithoutScripts(t, func(page *browser.Page) {
 		r := rig.New(page)
@@ -42,6 +43,7 @@ func TestRedriveACause(t *testing.T) {
 
 // TestStop redrives so many messages that their number has to be typed, and stops halfway.
 func TestStop(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	const many = 5000
 	r := rig.New(t)
@@ -70,6 +72,7 @@ func TestStop(t *testing.T) {
 
 // TestSelectedMessages changes only the messages that are ticked.
 func TestSelectedMessages(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	withAndWithoutScripts(t, func(page *browser.Page) {
 		r := rig.New(page)

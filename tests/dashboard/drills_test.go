@@ -30,6 +30,7 @@ FROM (SELECT i, i % 100 = 0 AS dead, now() - (300001 - i) * interval '1 hour' / 
 // TestDrills has an operator repair a shop with 300,000 messages through the pages alone, as on a bad
 // night.
 func TestDrills(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	r := rig.New(t)
 	r.Exec(past)

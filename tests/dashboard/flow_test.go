@@ -26,6 +26,7 @@ func withAndWithoutScripts(t *testing.T, test func(page *browser.Page)) {
 
 // TestFindTheCause goes from the overview to the reason why a message has not been sent.
 func TestFindTheCause(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	openShop(t, db, 1)
@@ -45,6 +46,7 @@ func TestFindTheCause(t *testing.T) {
 }
 
 func TestFilter(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	openShop(t, db, 1)
@@ -72,6 +74,7 @@ func TestFilter(t *testing.T) {
 }
 
 func TestPauseAndResume(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	openShop(t, db, 1)
@@ -100,6 +103,7 @@ func TestPauseAndResume(t *testing.T) {
 }
 
 func TestReveal(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	r := rig.New(t)
 	openShop(t, r.DB, 1)
@@ -125,6 +129,7 @@ func TestReveal(t *testing.T) {
 
 // TestOtherSites submits a form of another site, as an attacker would have the browser do.
 func TestOtherSites(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	home := serve(t, db, dashboard.Options{})

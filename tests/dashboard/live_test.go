@@ -22,6 +22,7 @@ func refresh(page *browser.Page) {
 
 // TestARefreshDisturbsNobody checks that a page shows new messages, but not while the user works on it.
 func TestARefreshDisturbsNobody(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	rig.Enqueue(t, db, rig.Mail("first"))
@@ -47,6 +48,7 @@ func TestARefreshDisturbsNobody(t *testing.T) {
 // TestALinkHoldsNothingBack checks that a list goes on after somebody has opened a message in another
 // tab, which leaves the focus on its link.
 func TestALinkHoldsNothingBack(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	rig.Enqueue(t, db, rig.Mail("first"))
@@ -64,6 +66,7 @@ func TestALinkHoldsNothingBack(t *testing.T) {
 // TestTimesAreTypedAsShown filters by a time as the pages show it to a person in Kathmandu, whose
 // clock is 5:45 hours ahead of UTC.
 func TestTimesAreTypedAsShown(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	r := rig.New(t)
 	r.Enqueue(2, rig.Mail("welcome"))
@@ -85,6 +88,7 @@ func TestTimesAreTypedAsShown(t *testing.T) {
 
 // TestMessagesDisappear opens messages and lanes that others have changed since the page was loaded.
 func TestMessagesDisappear(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	rig.Enqueue(t, db, rig.Mail("first"), rig.Mail("second"))
@@ -111,6 +115,7 @@ func TestMessagesDisappear(t *testing.T) {
 
 // TestKeyboard pauses a topic without a mouse.
 func TestKeyboard(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	db := rig.New(t).DB
 	rig.Enqueue(t, db, rig.Mail("first"))

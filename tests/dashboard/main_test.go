@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 
 func runTests(m *testing.M) int {
 	if flag.Parse(); testing.Short() {
-		return rig.Main(m) // Open skips each test
+		return rig.Main(m) // the tests skip themselves
 	}
 	var err error
 	if chromium, err = browser.Start(); err != nil {

@@ -29,6 +29,7 @@ import (
 
 // TestScreenshot makes the screenshots of the README and the docs; see `make screenshot`.
 func TestScreenshot(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	r := rig.New(t)
 	urls, done := make(chan string), make(chan struct{})

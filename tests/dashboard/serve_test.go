@@ -17,6 +17,7 @@ import (
 // TestServeCommand opens the URL that "outbox serve" prints from a link on another site, such as a
 // terminal in the browser. The cookie is for requests of the same site only.
 func TestServeCommand(t *testing.T) {
+	rig.Long(t, "a browser")
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "outbox")
 	build := exec.Command("go", "build", "-o", program, ".")

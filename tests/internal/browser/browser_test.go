@@ -56,6 +56,7 @@ func serve(t *testing.T, html string) string {
 
 // TestPagesWithFaults checks that each check of a page can fail.
 func TestPagesWithFaults(t *testing.T) {
+	skipIfShort(t)
 	for name, test := range map[string]struct {
 		html  string
 		check func(p *Page)

@@ -43,15 +43,20 @@ func (b *Browser) Open(t testing.TB) *Page {
 // open opens a tab without a check of its console.
 func (b *Browser) open(t testing.TB) *Page {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("left to make test-all: a browser")
-	}
+	skipIfShort(t)
 	ctx, closeTab := chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext())
 	t.Cleanup(closeTab)
 	p := &Page{TB: t, ctx: ctx, status: http.StatusOK, refused: map[string]bool{}}
 	p.console = chromedp.Console(ctx)
 	p.Resize(1280, 800)
 	return p
+}
+
+func skipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("left to make test-all: a browser")
+	}
 }
 
 // Resize sets the size of the viewport in CSS pixels.
