@@ -23,12 +23,13 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 	t.Parallel()
 	rig.Long(t, "builds of earlier releases")
 	for commit, engines := range map[string][]string{
-		"e405c32": {"postgres", "sqlite"},
-		"be76d6c": {"postgres", "mariadb", "sqlite"},
-		"4f0f208": {"postgres", "mariadb", "sqlite"},
-		"981db7b": {"postgres", "mariadb", "sqlite"},
-		"4380959": {"postgres", "mariadb", "sqlite"},
-		"d91b95a": {"postgres", "mariadb", "sqlite"},
+		"e405c32":  {"postgres", "sqlite"},
+		"be76d6c":  {"postgres", "mariadb", "sqlite"},
+		"4f0f208":  {"postgres", "mariadb", "sqlite"},
+		"981db7b":  {"postgres", "mariadb", "sqlite"},
+		"4380959":  {"postgres", "mariadb", "sqlite"},
+		"d91b95a":  {"postgres", "mariadb", "sqlite"},
+		"3f228d13": {"postgres", "mariadb", "sqlite"},
 	} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildEarlier(t, commit)

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,6 +61,12 @@ func dumps(t *testing.T) []string {
 		files[i] = strings.TrimSuffix(filepath.Base(file), ".sql")
 	}
 	return files
+}
+
+// writtenBy reports whether one of the commits has written a dump.
+func writtenBy(dump string, commits ...string) bool {
+	commit, _, _ := strings.Cut(dump, "-")
+	return slices.Contains(commits, commit)
 }
 
 // catalogues describe the outbox's tables completely, apart from the order of indexes.
