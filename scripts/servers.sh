@@ -16,6 +16,8 @@ postgres="$postgres|TestEveryStatementUsesTheTable|TestOutboxesInOne|TestPlans|T
 postgres="$postgres|TestWorkersUnder|TestWakeUp|TestClaims"
 postgres="$postgres|TestAClaimNeeds|TestAClaimUnder|TestTheStatements|TestSecurity_Roles"
 postgres="$postgres|TestEveryClaim|TestABurstIsNot|TestEachOutcomeOfABatch"
+# The subtests for other servers, which are on the second or the third level.
+others='(sqlite|mariadb|mysql|postgres_otherwise)'
 
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
@@ -78,7 +80,7 @@ test_on() {
 		export OUTBOX_PG_BIN="$bin"
 		for package in $on_postgres; do
 			run "$package" -test.run "^($postgres)" \
-				-test.skip '/sqlite|/mariadb|/mysql|/postgres_otherwise'
+				-test.skip "/$others|//$others"
 		done
 		return
 	fi
