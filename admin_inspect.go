@@ -38,6 +38,9 @@ type ListOptions struct {
 // the unfinished records for the first group of Statuses, those that finished unsent for the
 // second, and else the whole table, down to IDFrom. For the first group, it may also sort all
 // unfinished records that have an ordering key. To limit the time, use [Search].
+//
+// While the database's statistics are missing or stale, such a scan may not stop when the page is
+// full. It then reads the table at most once.
 func List(db *gorm.DB, o ListOptions) ([]Record, error) {
 	return Plugin{}.List(db, o)
 }

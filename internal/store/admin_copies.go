@@ -95,10 +95,7 @@ func (s *Store) withRouted(db *gorm.DB, f Filter, ids []int64) ([]int64, error) 
 	for tenant, keys := range keys {
 		slices.Sort(keys)
 		for part := range slices.Chunk(slices.Compact(keys), keysAtOnce) {
-			term := s.keyOrCopy("idempotency_key", part[0])
-			for _, key := range part[1:] {
-				term = either(term, s.keyOrCopy("idempotency_key", key))
-			}
+			term := s.withKeys(tenant, part...)
 			var found []int64
 			err := s.where(session(db), []condition{{s.sql[tenantTerm], []any{tenant}}, term}).
 				Pluck("id", &found).Error
@@ -115,8 +112,8 @@ func (s *Store) withRouted(db *gorm.DB, f Filter, ids []int64) ([]int64, error) 
 func (s *Store) originalKeys(db *gorm.DB, ids []int64) (map[string][]string, error) {
 	keys := map[string][]string{}
 	for part := range slices.Chunk(ids, DefaultChunk) {
-		rows, err := s.where(session(db), []condition{s.withIDs(part)}).
-			Where("idempotency_key IS NOT NULL").
+		withKey := []condition{s.withIDs(part), {"idempotency_key IS NOT NULL", nil}}
+		rows, err := s.where(session(db), withKey).
 			Select(s.sql[tenantText] + ", idempotency_key").Rows()
 		err = scanAll(rows, err, func(rows *sql.Rows) error {
 			var tenant sql.NullString
