@@ -3,6 +3,7 @@ package cost
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -162,10 +163,10 @@ func (d *database) measure(t *testing.T, l layout) (results []result) {
 			l.prepare(d, t, db)
 		}
 		w := &world{t: t, db: db, targets: d.targets, slow: &slowness{rowsRead: d.rowsRead}}
-		slow := d.connect(t, l.plugin, w.slow)
+		slow := sync.OnceValue(func() *gorm.DB { return d.connect(t, l.plugin, w.slow) })
 		for _, e := range l.entries {
 			if w.db = db; e.cost.slow {
-				w.db = slow
+				w.db = slow()
 			}
 			results = append(results, w.measure(e))
 		}
@@ -186,5 +187,8 @@ func (w *world) measure(e entry) result {
 }
 
 func (w *world) rowsRead() int {
+	if w.db.Name() == sqliteEngine.name {
+		return rowsPerPage * pagesRead(w.t, w.db)
+	}
 	return rig.Scalar[int](w.t, w.db, w.slow.rowsRead)
 }

@@ -3,6 +3,9 @@
 // is ten times as large, and compares the rows that the server has read. On PostgreSQL, it
 // does so once more with the plans that the calls get when they are repeated.
 //
+// On PostgreSQL and SQLite, it also compares what calls and bursts of messages read with stale
+// statistics and with fresh ones; see stale_test.go.
+//
 // Run it with -v to see the numbers.
 package cost
 
