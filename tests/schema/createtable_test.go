@@ -39,3 +39,11 @@ func TestAutoMigrateCreatesATableWithOptionsAndAForeignKey(t *testing.T) {
 	require.True(t, db.Migrator().HasColumn("outbox", "topic"))
 	require.True(t, db.Migrator().HasConstraint(&mailingShop{}, "Mails"))
 }
+
+func TestColumnsAreRestoredBeforeAnActionWithAColumnList(t *testing.T) {
+	db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{SkipMigrate: true}))
+	created := db.Session(&gorm.Session{DryRun: true}).Exec(`CREATE TABLE "outbox" (PRIMARY KEY ("id"),` +
+		`CONSTRAINT fk FOREIGN KEY (external_id) REFERENCES shops(id) ON DELETE SET NULL (external_id))`)
+	require.Contains(t, created.Statement.SQL.String(), `"topic"`)
+}
