@@ -125,7 +125,8 @@ func (c cadence) returned() cadence {
 	return c
 }
 
-// fewInFlight is the number of unfinished claims up to which a poll is cheap. It reads past them.
+// fewInFlight is the number of records, claimed or being claimed, above which there is a backlog. A
+// poll is not cheap then, because it reads past the leased records and those just sent.
 const fewInFlight = 100
 
 // pollingFor returns the polling of the next round. A topic with ordering keys has two sources, of

@@ -2,10 +2,12 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 )
 
@@ -119,5 +121,27 @@ func TestAProcessIsNotWokenByItsOwnAnnouncement(t *testing.T) {
 		o.insert(time.Now(), letter{topic: "orders"})
 		heard() // and so is a late one
 		o.sendsWithin(t, ms, 4)
+	})
+}
+
+// Each poll would read the index entries of all records that have been sent.
+func TestABacklogWithKeysIsClaimedWithoutPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeStore()
+		f.latency = ms
+		f.walking.Store(int64(10 * ms))
+		for key := range 3000 {
+			f.addKeyed(fmt.Sprint(key), 1)
+		}
+		cfg := testConfig()
+		cfg.PollInterval = time.Hour
+		cfg.Settings.BatchSize = 150
+		w := runWorker(t, cfg, f)
+		for range 100 { // while another goroutine claims
+			elapse(2 * ms)
+			w.Wake()
+		}
+		require.Greater(t, f.count(policy.StatusSent), 1500)
+		require.Less(t, f.questions(), 5)
 	})
 }
