@@ -210,3 +210,15 @@ func TestRoundsComeBeforeAShortPollInterval(t *testing.T) {
 		o.sendsWithin(t, 6*ms, 2)
 	})
 }
+
+func TestAWakeUpFindsMessagesAfterAShortPause(t *testing.T) {
+	inOffices(t, nil, func(t *testing.T, o *office) {
+		o.pause("orders", 24*time.Hour)
+		o.enqueue(ms, letter{topic: "orders"})
+		elapse(time.Minute)
+		o.resume("orders")
+		o.enqueue(ms, letter{topic: "orders"})
+		elapse(100 * ms)
+		require.Equal(t, 2, o.count(policy.StatusSent))
+	})
+}
