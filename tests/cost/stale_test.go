@@ -92,7 +92,7 @@ func compareWithFresh(t *testing.T, e engine, l layout, states ...analyzed) {
 			stale := measure(t, when)
 			for i, entry := range l.entries {
 				t.Run(entry.name, func(t *testing.T) {
-					checkStale(t, fresh[i], stale[i], extraPass[entry.name])
+					checkNear(t, fresh[i], stale[i], extraPass[entry.name])
 				})
 			}
 		})
@@ -105,11 +105,12 @@ var extraPass = map[string]int{
 	"Redact: blocking, by ordering key": burst * rowsPerPage, // SQLite fetches a page for each
 }
 
-func checkStale(t *testing.T, fresh, stale result, extra int) {
-	t.Logf("%d rows, and %d with fresh statistics", stale.rows, fresh.rows)
-	require.NoError(t, fresh.err, "with fresh statistics")
-	require.NoError(t, stale.err)
-	require.LessOrEqual(t, stale.rows, 3*fresh.rows+noise+others+extra)
+// checkNear checks that a call has read little more than it does in the best conditions.
+func checkNear(t *testing.T, best, got result, extra int) {
+	t.Logf("%d rows, and %d at best", got.rows, best.rows)
+	require.NoError(t, best.err, "in the best conditions")
+	require.NoError(t, got.err)
+	require.LessOrEqual(t, got.rows, 3*best.rows+noise+others+extra)
 }
 
 // compareAll compares layouts in every state of the statistics, one at a time. A transaction in
