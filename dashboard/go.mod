@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/glebarez/sqlite v1.11.0
-	github.com/gorm-outbox/outbox v0.0.0-20261229023511-8bc6880f61ec
+	github.com/gorm-outbox/outbox v0.0.0-20261229174527-cbeecdbd362e
 	github.com/stretchr/testify v1.12.1
 	golang.org/x/net v0.58.0
 	gorm.io/gorm v1.31.2

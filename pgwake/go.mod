@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/pgwake
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261229023511-8bc6880f61ec
+	github.com/gorm-outbox/outbox v0.0.0-20261229174527-cbeecdbd362e
 	github.com/jackc/pgx/v5 v5.13.0
 	gorm.io/gorm v1.31.2
 )
