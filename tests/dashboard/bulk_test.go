@@ -11,6 +11,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// confirm clicks the button that starts an operation, and reloads the operation's page until it has
+// finished. The dashboard itself waits only for a second.
+func confirm(page *browser.Page, button string) {
+	page.Helper()
+	page.Click(button)
+	rig.Await(page, "the end of the operation", func() bool {
+		if page.Text("#operation .badge") != "Running" {
+			return true
+		}
+		page.Visit(page.URL())
+		return false
+	})
+}
+
 // TestRedriveACause sends all messages again that failed for one reason, while messages change.
 func TestRedriveACause(t *testing.T) {
 	rig.Long(t, "a browser")
@@ -30,7 +44,7 @@ func TestRedriveACause(t *testing.T) {
 		r.Exec(`UPDATE outbox SET status = 'rejected', dead_at = clock_timestamp(), last_error_category = 'template',
 			last_error_code = 'missing_variable' WHERE id = ?`, late)
 
-		page.Click("Redrive")
+		confirm(page, "Redrive")
 		require.Contains(page, page.Text("main"), "11 of 12 messages")
 		require.Equal(page, 12, r.Count("type = 'newsletter_december' AND status = 'pending'"))
 		require.Equal(page, 1, r.Count("id = ? AND status = 'rejected'", late), "it was not in the number")
@@ -62,6 +76,7 @@ func TestStop(t *testing.T) {
 	rig.Exec(t, tx, "SELECT pg_advisory_xact_lock(1)") // the operation waits for it at record 4000
 	page.Click("Redrive")
 	require.Contains(t, page.Text("main"), "Running")
+	r.Await("the first chunk", func() bool { return r.Count("dead_at IS NULL") > 0 })
 	page.Click("Stop")
 	require.NoError(t, tx.Rollback().Error) // the current chunk finishes
 	r.Await("the page shows the stop", func() bool { return strings.Contains(page.Text("main"), "Stopped") })
@@ -82,13 +97,13 @@ func TestSelectedMessages(t *testing.T) {
 		page.Tick("Select record 4")
 		page.Click("Cancel…")
 		require.Contains(page, page.Text("h1"), "2 messages")
-		page.Click("Cancel")
+		confirm(page, "Cancel")
 		require.Equal(page, 2, r.Count("id IN (2, 4) AND status = 'cancelled'"))
 		require.Equal(page, 3, r.Count("status = 'pending'"))
 
 		page.Click("Show the messages")
 		page.Click("Purge…")
-		page.Click("Purge")
+		confirm(page, "Purge")
 		require.Equal(page, 3, r.Count("true"))
 	})
 }

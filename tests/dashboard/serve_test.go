@@ -47,7 +47,7 @@ func TestServeCommand(t *testing.T) {
 	require.Equal(t, "Overview", page.Text("h1"))
 	page.Click("Messages")
 	page.Click("Cancel…")
-	page.Click("Cancel")
+	confirm(page, "Cancel")
 	require.Equal(t, 1, r.Count("status = 'cancelled'"))
 	require.NoError(t, command.Process.Signal(syscall.SIGINT))
 	require.NoError(t, command.Wait())
