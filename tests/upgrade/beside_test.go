@@ -30,6 +30,7 @@ func TestWorkersOfTwoReleasesShareATable(t *testing.T) {
 		"4380959":  {"postgres", "mariadb", "sqlite"},
 		"d91b95a":  {"postgres", "mariadb", "sqlite"},
 		"3f228d13": {"postgres", "mariadb", "sqlite"},
+		"c04cfe13": {"postgres", "mariadb", "sqlite"},
 	} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildEarlier(t, commit)
