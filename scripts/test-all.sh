@@ -65,7 +65,7 @@ main)
 	run -run '^TestABurstAfterAQuietTime$' "$@" ./tests/cost
 	detect_races
 	run -run "$concurrent" "$@" $divided
-	run "$@" ./tests/worker ./transports/amqp ./tests/chaos ./tests/reports $others
+	run "$@" ./tests/worker ./transports/amqp ./tests/chaos ./tests/operator $others
 	;;
 long)
 	shift

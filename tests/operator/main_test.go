@@ -1,6 +1,6 @@
-// Package reports compares what the API, the command and the dashboard tell an operator with what
+// Package operator compares what the API, the command and the dashboard tell an operator with what
 // is in the database.
-package reports
+package operator
 
 import (
 	"bytes"
