@@ -127,7 +127,7 @@ func (s *search) sampleFirst(all []int) {
 	switch {
 	case s.accepted:
 		s.halve(rest) // if a message makes its call hang, there is no time after that call
-	case s.ctx.Err() == nil && outage && (limited(last.Err) || !s.last):
+	case s.ctx.Err() == nil && outage && (throttled(last.Err) || !s.last):
 		f := policy.FailureOf(last.Err)
 		f.OutcomeUnknown = false // the provider has not seen these
 		f.Err = nil
@@ -171,17 +171,17 @@ func (s *search) divides(err error) bool {
 	}
 	_, said := policy.AsFailure(err)
 	unknown := f.OutcomeUnknown || s.AtMostOnce && !said
-	return s.failing && s.works() && s.ctx.Err() == nil && !limited(err) && !f.Unattempted &&
+	return s.failing && s.works() && s.ctx.Err() == nil && !throttled(err) && !f.Unattempted &&
 		(!unknown || s.resend)
 }
 
-// limited reports whether the provider asks for fewer calls.
-func limited(err error) bool {
+// throttled reports whether the provider asks for fewer calls.
+func throttled(err error) bool {
 	f, _ := policy.AsFailure(err)
 	return !f.RetryAlone && (f.Category == policy.CategoryRateLimited || f.RetryAfter > 0)
 }
 
-// halve sends the halves of a part. They take turns to be first, in case one of them hangs.
+// halve sends the halves of a part. They alternate in going first, in case one of them hangs.
 func (s *search) halve(part []int) {
 	first, second := part[:len(part)/2], part[len(part)/2:]
 	if s.claims[0].Attempt%2 == 0 {
@@ -202,7 +202,7 @@ func (s *search) sample(part []int, n int) (rest []int, last *Result) {
 		last = &s.results[rest[at]]
 		_ = s.call(rest[at : at+1]) // the error is in last
 		rest = slices.Delete(rest, at, at+1)
-		if s.accepted || limited(last.Err) || !s.hasTimeFor(1) {
+		if s.accepted || throttled(last.Err) || !s.hasTimeFor(1) {
 			break
 		}
 	}
@@ -215,7 +215,7 @@ func (s *search) sample(part []int, n int) (rest []int, last *Result) {
 func (s *search) sampleLast(all []int) (rest []int, last *Result) {
 	rest, last = s.sample(all, 1)
 	callFailed := false
-	for len(rest) > 0 && !s.accepted && !limited(last.Err) && s.hasTimeFor(2) {
+	for len(rest) > 0 && !s.accepted && !throttled(last.Err) && s.hasTimeFor(2) {
 		callFailed = callFailed || last.Call != 0
 		if !callFailed && s.calls >= lastSamples {
 			break

@@ -21,7 +21,7 @@ type search struct {
 }
 
 // backlogs returns the topics that have due records. Their order is random, so that a topic whose
-// handler hangs does not get the first turn in every run of a job.
+// handler hangs does not go first in every run of a job.
 func (s search) backlogs() (due []backlog) {
 	for topic, from := range s.due {
 		due = append(due, backlog{topic: topic, from: from, now: s.now, first: s.first})

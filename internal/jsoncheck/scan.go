@@ -72,9 +72,9 @@ func (s *scanner) container(end byte) error {
 	return nil
 }
 
-// element checks an element of an array, or a key with its value if keyed is true.
-func (s *scanner) element(keyed bool) error {
-	if !keyed {
+// element checks an element of an array, or a key with its value if inObject is true.
+func (s *scanner) element(inObject bool) error {
+	if !inObject {
 		return s.value()
 	}
 	s.space()

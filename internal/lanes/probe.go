@@ -18,13 +18,14 @@ import (
 // message in time, including those that are not among the candidates.
 const ordinaryProbe = 4
 
-// maxFollowers limits the messages that follow a probe, because each takes a claim of its own.
-const maxFollowers = 1000
+// maxAfterProbe limits the messages that are chosen to be sent first after a successful probe,
+// because each needs a claim statement of its own.
+const maxAfterProbe = 1000
 
 // probing is what a worker remembers about the open breakers of a topic.
 type probing struct {
-	fences    Fences            // of the lanes that NeedProbes has seen
-	followers []store.Candidate // of the probe of the whole topic
+	fences     Fences            // the fence of each lane when NeedProbes last saw it
+	afterProbe []store.Candidate // the messages to send first if the topic's probe succeeds
 }
 
 // NeedProbes returns the lanes of a topic whose breaker has finished its cooldown, and whose probe
@@ -37,7 +38,7 @@ func (k *Known) NeedProbes(topic string) (ids []store.LaneID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.probing[topic]
-	after := probing{fences: Fences{}, followers: before.followers}
+	after := probing{fences: Fences{}, afterProbe: before.afterProbe}
 	for id, l := range *known {
 		if id.Topic != topic || l.Reason != policy.HoldBreakerOpen || l.held() {
 			continue
@@ -80,26 +81,26 @@ func (k *Known) ChooseProbes(ids []store.LaneID, all []store.Candidate) (probes 
 	return probes
 }
 
-// Followers removes and returns up to limit messages that should follow the probe of a topic. It
-// returns none while the topic is held.
-func (k *Known) Followers(topic string, limit int) []store.Candidate {
+// AfterProbe removes and returns up to limit messages that should be sent first after the probe of
+// a topic has succeeded. It returns none while the topic is held.
+func (k *Known) AfterProbe(topic string, limit int) []store.Candidate {
 	if k.of(store.LaneID{Topic: topic}).Reason != "" {
 		return nil
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.probing[topic]
-	n := min(limit, len(p.followers))
+	n := min(limit, len(p.afterProbe))
 	if n > 0 {
-		k.probing[topic] = probing{p.fences, p.followers[n:]}
+		k.probing[topic] = probing{p.fences, p.afterProbe[n:]}
 	}
-	return p.followers[:n]
+	return p.afterProbe[:n]
 }
 
-// rank returns the best probe among the candidates, and then its followers. The best is one whose
-// type and tenant failed longest ago, so that every type and tenant soon gets a turn. Among equals,
-// it is the newest of those with the fewest failures. The followers are the candidates that are
-// less suspect than the worst, oldest first among equals.
+// rank returns the best probe among the candidates, and then the messages to send after it. The
+// best probe is one whose type and tenant failed longest ago, so that every type and tenant is soon
+// tried. Among equals, it is the newest of those with the fewest failures. The messages after it
+// are the candidates that are less suspect than the worst, oldest first among equals.
 func rank(candidates []store.Candidate) []store.Candidate {
 	if len(candidates) == 0 {
 		return nil
@@ -110,13 +111,13 @@ func rank(candidates []store.Candidate) []store.Candidate {
 		)
 	})
 	worst := slices.MaxFunc(candidates, bySuspicion)
-	followers := slices.DeleteFunc(slices.Clone(candidates), func(c store.Candidate) bool {
+	afterProbe := slices.DeleteFunc(slices.Clone(candidates), func(c store.Candidate) bool {
 		return c.ID == probe.ID || bySuspicion(c, worst) == 0
 	})
-	slices.SortFunc(followers, func(a, b store.Candidate) int {
+	slices.SortFunc(afterProbe, func(a, b store.Candidate) int {
 		return cmp.Or(bySuspicion(a, b), cmp.Compare(a.ID, b.ID))
 	})
-	return append([]store.Candidate{probe}, followers[:min(len(followers), maxFollowers)]...)
+	return append([]store.Candidate{probe}, afterProbe[:min(len(afterProbe), maxAfterProbe)]...)
 }
 
 // bySuspicion orders candidates by the later of the last failures of their type and their tenant,

@@ -70,9 +70,9 @@ func TestMessagesUnlikeTheFailingOnesFollowASuccessfulProbe(t *testing.T) {
 	k, topic := New(Config{}), store.LaneID{Topic: "email"}
 	k.learn(time.Now(), []store.Lane{{LaneID: topic, Lane: policy.Lane{Reason: policy.HoldBreakerOpen}}})
 	require.Equal(t, candidates[5:6], k.ChooseProbes([]store.LaneID{topic}, candidates))
-	require.Empty(t, k.Followers("email", 10), "while the breaker is open")
+	require.Empty(t, k.AfterProbe("email", 10), "while the breaker is open")
 	k.learn(time.Now(), nil)
-	require.Equal(t, candidates[3:4], k.Followers("email", 1))
-	require.Equal(t, candidates[4:5], k.Followers("email", 10))
-	require.Empty(t, k.Followers("email", 10))
+	require.Equal(t, candidates[3:4], k.AfterProbe("email", 1))
+	require.Equal(t, candidates[4:5], k.AfterProbe("email", 10))
+	require.Empty(t, k.AfterProbe("email", 10))
 }

@@ -31,7 +31,7 @@ func TestAKeyedBatchClaimsOneOrderedMessageForEachSender(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeStore()
 			for key := range 200 {
-				f.addKeyed(fmt.Sprint(key), 1)
+				f.addOrdered(fmt.Sprint(key), 1)
 			}
 			runWorker(t, batchConfig(Topic{AtMostOnce: once, Batch: Batch{Size: 100, Keyed: true}}), f)
 			elapse(time.Second / 2)

@@ -2,60 +2,65 @@ package worker
 
 import "time"
 
-// A wake-up comes before the commit, so rounds follow it at pauses that double up to the
-// PollInterval. Once its message is found, the shortest pauses are skipped. The later rounds must
-// remain: they also find retries, short delays and the messages of slower transactions.
+// Enqueue wakes the worker before its transaction commits. The claim loop therefore looks for the
+// message again and again, with pauses that double up to the PollInterval. Once the message is
+// found, the shortest pauses are skipped. The later rounds of claims must remain, because they also
+// find retries, briefly delayed messages and the messages of slower transactions.
 const (
-	// firstPause is the pause after the round that a wake-up causes.
+	// firstPause is the pause between the first and the second round of claims after a wake-up.
 	firstPause = 150 * time.Microsecond
 
-	// nudgedPause is the longest pause after the round that a nudge causes. If no other nudge
-	// follows, the next round finds the messages that were committed late. It is slightly longer
-	// than the longest pause between nudges, so that a busy process does not look twice for each.
-	nudgedPause = 60 * time.Millisecond
+	// pacedPause is the longest pause after the round of claims that WakePaced causes. If no
+	// further wake-up follows, the round after this pause finds messages that were committed late.
+	// It is a little longer than the longest time between paced wake-ups, so that a busy process
+	// does not query twice for each.
+	pacedPause = 60 * time.Millisecond
 
-	// answeredPause is the pause once a lone wake-up has found its message.
-	answeredPause = 20 * time.Millisecond
+	// foundPause is the pause before the next round of claims, once the message that caused a
+	// wake-up has been found.
+	foundPause = 20 * time.Millisecond
 
-	// loneAfter is the time without signals after which a wake-up is lone: it probably stands for
-	// the only open transaction.
-	loneAfter = 50 * time.Millisecond
+	// quietPeriod is how long there must have been no wake-up for the next one to be attributed to
+	// a single transaction. Once that transaction's message is found, the loop can slow down.
+	quietPeriod = 50 * time.Millisecond
 
-	// usualCommit is the pause from which a round rarely finds the message of a wake-up.
+	// usualCommit is the time within which most transactions commit after their wake-up. A round of
+	// claims after a longer pause rarely finds anything.
 	usualCommit = 2 * time.Millisecond
 )
 
-// polling says whether a round asks for the work of a single topic before it claims. A poll delays
-// a claim that finds something, but costs less than an empty one, which is a transaction on MySQL
-// and two writes with a rate.
+// polling says how often a pool with a single topic polls, which means asking the database whether
+// there are due records before it claims. A poll delays a claim that would have found something.
+// But it costs less than an empty claim, which needs a transaction on MySQL, and two writes if the
+// topic has a rate.
 type polling int32
 
 const (
-	pollRarely  polling = iota // once in a PollInterval
-	pollForKeys                // more often: a wake-up may be for the topic's first ordering key
-	pollFirst                  // now: a claim would probably be empty
+	pollRarely  polling = iota // poll once per PollInterval
+	pollForKeys                // poll more often, to notice the topic's first ordering key
+	pollFirst                  // poll before the next claim, which would probably be empty
 )
 
 // cadence decides when an idle claim loop looks for records again, and whether it polls first. Its
 // methods are pure: each returns the cadence after an event.
 type cadence struct {
-	interval  time.Duration // the PollInterval
-	batchWait time.Duration // the Wait of the pool's batches
+	interval  time.Duration // the configured PollInterval
+	batchWait time.Duration // how long a batch waits for more messages; see Batch.Wait
 
-	pause     time.Duration // before the next round
-	polling   polling       // of the next round, as far as the last event tells
-	signalled time.Time     // of the last wake-up or nudge
-	awaiting  bool          // that was a lone wake-up, whose message has not been found
-	skipped   time.Duration // the first of the pauses that were skipped since; zero: none
+	pause     time.Duration // how long to wait before the next round of claims
+	polling   polling       // whether the next round should poll before it claims
+	signalled time.Time     // when the last wake-up arrived
+	awaiting  bool          // a single transaction woke the loop; its message is not found yet
+	skipped   time.Duration // the pause that found replaced with a longer one, or zero
 }
 
 func newCadence(interval, batchWait time.Duration) cadence {
 	return cadence{interval: interval, batchWait: batchWait, pause: interval}
 }
 
-// woken follows a wake-up.
+// woken returns the cadence after a wake-up, which starts again from the shortest pause.
 func (c cadence) woken(now time.Time) cadence {
-	c.awaiting = now.Sub(c.signalled) >= loneAfter
+	c.awaiting = now.Sub(c.signalled) >= quietPeriod
 	c.signalled = now
 	c.pause = firstPause
 	c.polling = pollRarely
@@ -63,18 +68,20 @@ func (c cadence) woken(now time.Time) cadence {
 	return c
 }
 
-// nudged follows a nudge whose first message had waited for the given time.
-func (c cadence) nudged(now time.Time, waited time.Duration) cadence {
+// wokenPaced returns the cadence after a call of WakePaced. waited is how long the oldest new
+// message had waited for that call.
+func (c cadence) wokenPaced(now time.Time, waited time.Duration) cadence {
 	c.awaiting = false
 	c.signalled = now
-	c.pause = min(2*waited, nudgedPause, c.interval)
+	c.pause = min(2*waited, pacedPause, c.interval)
 	c.polling = pollForKeys
 	c.skipped = 0
 	return c
 }
 
-// elapsed follows a wait without a signal. The wait was shorter than the pause if a hold has ended
-// or a rate has tokens again, and then records are probably waiting.
+// elapsed returns the cadence after a wait that no signal interrupted, and doubles the pause. If
+// the wait was shorter than the planned pause, a hold has ended or a rate has tokens again. Records
+// are then probably due, so the next round claims without polling first.
 func (c cadence) elapsed(wait time.Duration) cadence {
 	switch {
 	case c.pause >= c.interval:
@@ -88,49 +95,55 @@ func (c cadence) elapsed(wait time.Duration) cadence {
 	return c
 }
 
-// freed follows the signal that a message has become free to claim. It is committed, so one round
-// finds it, and the interrupted wait begins again.
+// freed returns the cadence after the signal that a message can now be claimed, for example because
+// the previous message of its ordering key has finished. That message is already committed, so one
+// round of claims finds it, and the interrupted wait then starts again.
 func (c cadence) freed(wait time.Duration) cadence {
 	c.pause = wait
 	c.polling = min(c.polling, pollForKeys)
 	return c
 }
 
-// answers reports whether a record with this due time can be the message of the wake-up. An older
-// one was waiting anyway. If the database's clock is behind, no pause is skipped.
-func (c cadence) answers(due time.Time) bool {
-	return c.awaiting && c.signalled.Sub(due) < answeredPause
+// mayBeAwaited reports whether a claimed record with this due time can be the message that caused
+// the last wake-up. A record that became due much earlier cannot be. If the database's clock is
+// behind, the result is false, which only means that no pause is skipped.
+func (c cadence) mayBeAwaited(due time.Time) bool {
+	return c.awaiting && c.signalled.Sub(due) < foundPause
 }
 
-// answered follows a round that has seen everything that was committed when, at the given time, a
-// pool found the message of a wake-up. Batches pause for longer, because their messages wait anyway
-// and each of their topics has a claim loop of its own.
-func (c cadence) answered(at time.Time) cadence {
+// found returns the cadence after the message that caused the last wake-up was found at the given
+// time, and skips the shortest pauses. The caller must have seen all records that were committed by
+// then. Pools with batches pause longer, because their messages wait for each other anyway, and
+// because each of their topics has its own claim loop.
+func (c cadence) found(at time.Time) cadence {
 	if !c.awaiting || at.Before(c.signalled) {
 		return c
 	}
 	c.awaiting = false
-	if pause := min(answeredPause+4*c.batchWait, nudgedPause, c.interval/4); pause > c.pause {
+	if pause := min(foundPause+4*c.batchWait, pacedPause, c.interval/4); pause > c.pause {
 		c.skipped = c.pause
 		c.pause = pause
 	}
 	return c
 }
 
-// returned follows an outcome that has left its record pending. Each retry needs a round of its
-// own, so the skipped pauses are made up for.
+// returned returns the cadence after a claimed record has become pending again, as for a retry. It
+// goes back to the short pauses that found skipped, because each retry needs another round of
+// claims.
 func (c cadence) returned() cadence {
 	c.pause = soonest(c.pause, c.skipped)
 	c.skipped = 0
 	return c
 }
 
-// fewInFlight is the number of records, claimed or being claimed, above which there is a backlog. A
-// poll is not cheap then, because it reads past the leased records and those just sent.
+// fewInFlight is the number of claimed records, including those being claimed, above which the
+// worker assumes a backlog. It then avoids polls, which would have to read past all records that
+// are leased or have just been sent.
 const fewInFlight = 100
 
-// pollingFor returns the polling of the next round. A topic with ordering keys has two sources, of
-// which one is usually empty. The poll for fair claims cannot tell whether records are due.
+// pollingFor returns whether the next round should poll before it claims. A topic with ordering
+// keys polls first, because it has two claim statements and one of them is usually empty. With
+// Fair, polling first is useless, because that poll cannot tell whether records are due.
 func (c cadence) pollingFor(ordered, fair bool, inFlight int64) polling {
 	switch {
 	case fair || inFlight > fewInFlight:

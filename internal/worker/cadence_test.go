@@ -16,10 +16,10 @@ func TestCadence(t *testing.T) {
 	soon := now.Add(ms)
 	idle := newCadence(time.Second, 0)
 	woken := idle.woken(now)
-	answered := woken.answered(soon)
-	late := answered.elapsed(20 * ms)
-	answeredWith := func(interval, batchWait time.Duration) cadence {
-		return newCadence(interval, batchWait).woken(now).answered(soon)
+	found := woken.found(soon)
+	late := found.elapsed(20 * ms)
+	foundWith := func(interval, batchWait time.Duration) cadence {
+		return newCadence(interval, batchWait).woken(now).found(soon)
 	}
 	for name, c := range map[string]struct {
 		got     cadence
@@ -29,21 +29,21 @@ func TestCadence(t *testing.T) {
 		"idle":              {idle.elapsed(time.Second), time.Second, pollRarely},
 		"woken":             {woken, firstPause, pollRarely},
 		"not yet committed": {woken.elapsed(firstPause), 2 * firstPause, pollForKeys},
-		"answered":          {answered, 20 * ms, pollRarely},
+		"found":             {found, 20 * ms, pollRarely},
 		"rounds go on":      {late, 40 * ms, pollFirst},
-		"an earlier answer": {woken.answered(now.Add(-ms)), firstPause, pollRarely},
-		"a late answer":     {woken.freed(80 * ms).answered(soon), 80 * ms, pollRarely},
-		"two wake-ups":      {woken.woken(soon).answered(soon), firstPause, pollRarely},
-		"nudged":            {woken.nudged(soon, 2*ms).answered(soon), 4 * ms, pollForKeys},
-		"busy":              {idle.nudged(now, 50*ms), 60 * ms, pollForKeys},
+		"found earlier":     {woken.found(now.Add(-ms)), firstPause, pollRarely},
+		"found late":        {woken.freed(80 * ms).found(soon), 80 * ms, pollRarely},
+		"two wake-ups":      {woken.woken(soon).found(soon), firstPause, pollRarely},
+		"paced":             {woken.wokenPaced(soon, 2*ms).found(soon), 4 * ms, pollForKeys},
+		"busy":              {idle.wokenPaced(now, 50*ms), 60 * ms, pollForKeys},
 		"tokens are back":   {late.elapsed(5 * ms), 10 * ms, pollForKeys},
 		"a key is free":     {late.freed(40 * ms), 40 * ms, pollForKeys},
 		"a retry":           {late.returned(), firstPause, pollFirst},
-		"a retry is found":  {answered.returned().answered(soon), firstPause, pollRarely},
+		"a retry is found":  {found.returned().found(soon), firstPause, pollRarely},
 		"nothing skipped":   {idle.returned(), time.Second, pollRarely},
-		"a short interval":  {answeredWith(8*ms, 0), 2 * ms, pollRarely},
-		"quick batches":     {answeredWith(time.Second, ms), 24 * ms, pollRarely},
-		"patient batches":   {answeredWith(time.Second, time.Second), 60 * ms, pollRarely},
+		"a short interval":  {foundWith(8*ms, 0), 2 * ms, pollRarely},
+		"quick batches":     {foundWith(time.Second, ms), 24 * ms, pollRarely},
+		"patient batches":   {foundWith(time.Second, time.Second), 60 * ms, pollRarely},
 	} {
 		require.Equal(t, c.pause, c.got.pause, name)
 		require.Equal(t, c.polling, c.got.pollingFor(false, false, 0), name)
@@ -51,9 +51,9 @@ func TestCadence(t *testing.T) {
 		require.NotEqual(t, pollFirst, c.got.pollingFor(true, true, 0), "%s, fair", name)
 		require.NotEqual(t, pollFirst, c.got.pollingFor(true, false, 1000), "%s, a backlog", name)
 	}
-	require.True(t, woken.answers(now.Add(-ms)))
-	require.False(t, woken.answers(now.Add(-time.Second)))
-	require.False(t, answered.answers(now))
+	require.True(t, woken.mayBeAwaited(now.Add(-ms)))
+	require.False(t, woken.mayBeAwaited(now.Add(-time.Second)))
+	require.False(t, found.mayBeAwaited(now))
 }
 
 // statements returns the number of claims of both sources, and that of polls.
@@ -63,7 +63,7 @@ func (o *office) statements() (claims, polls int) {
 	return len(o.claims) + len(o.ordered), o.asked
 }
 
-func TestALoneMessageTakesOneClaimAndFewPolls(t *testing.T) {
+func TestASingleMessageTakesOneClaimAndFewPolls(t *testing.T) {
 	for _, key := range []string{"", "a"} {
 		synctest.Test(t, func(t *testing.T) {
 			o := openOffice(t, 1, key, func(cfg *Config) {
@@ -131,7 +131,7 @@ func TestABacklogWithKeysIsClaimedWithoutPolls(t *testing.T) {
 		f.latency = ms
 		f.walking.Store(int64(10 * ms))
 		for key := range 3000 {
-			f.addKeyed(fmt.Sprint(key), 1)
+			f.addOrdered(fmt.Sprint(key), 1)
 		}
 		cfg := testConfig()
 		cfg.PollInterval = time.Hour

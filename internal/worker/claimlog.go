@@ -5,7 +5,7 @@ import "github.com/gorm-outbox/outbox/policy"
 // logReclaimed logs one line for each worker whose leases have expired. The line explains why a
 // message has a second attempt but no failed first one.
 func (cfg *Config) logReclaimed(topic string, claims []*claim) {
-	var left map[string]int // number of messages by last owner
+	var left map[string]int // the number of messages, by the worker whose lease expired
 	for _, f := range claims {
 		if f.Reclaimed {
 			if left == nil {

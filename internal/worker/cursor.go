@@ -8,32 +8,36 @@ import (
 // fullScan is the longest time between two claims of a topic that start at its oldest record.
 const fullScan = 2 * time.Second
 
-// cursor is where the next claim of a topic starts. While an old transaction prevents the database
-// from cleaning up, index entries of finished records accumulate at the start of the claim index. A
-// claim that starts at the oldest record reads all of them. Therefore, after a claim that returned
-// its full limit, the next one starts at the due time that the claim reached. Records that were
-// released, retried or committed late can be due before that time. A claim from the oldest record
-// finds them. It follows as soon as a claim returns fewer records than its limit, and at least
-// every fullScan.
+// cursor remembers where the next claim of a topic starts, and what else earlier claims have
+// learned about the topic.
+//
+// While an old transaction prevents the database from cleaning up, index entries of finished
+// records accumulate at the start of the claim index. A claim that starts at the oldest record
+// reads all of them. So after a claim that returned its full limit, the next one starts at the due
+// time that the claim reached. Records that were released, retried or committed late can be due
+// before that time. To find them, a claim starts at the oldest record again as soon as one returns
+// fewer records than its limit, and at least once in every fullScan.
 type cursor struct {
-	due     time.Time     // zero: start at the oldest record
-	scanned time.Time     // time of the last claim from the oldest record
-	asked   time.Time     // time of the last query for the topic's work
+	due     time.Time     // the due time at which the next claim starts; zero: the oldest
+	scanned time.Time     // when a claim last started at the oldest record
+	polled  time.Time     // when the database was last asked whether the topic has work
 	ordered bool          // the topic has had records with ordering keys
 	ahead   time.Duration // the database's clock minus that of this process
-	bloated bool          // claims never start at the oldest record; see lookback.go
+	bloated bool          // starting at the oldest record is too slow; see lookback.go
 
-	scanning     bool // lookBack is running
-	pastFirst    bool // the tokens of the rate are for the older records that lookBack has found
-	orderedFirst bool // records without ordering keys had the last tokens of the rate
+	scanning     bool // lookBack is searching the topic's older records
+	pastFirst    bool // older records that lookBack has found get the rate's tokens first
+	orderedFirst bool // records with ordering keys are next in line for the rate's tokens
 
-	keysRested time.Time // when lookBack may give ordering keys their next turn
+	orderedAfter time.Time // lookBack does not claim records with ordering keys before this time
 
-	skippedUnordered, skippedOrdered int // see skipped
+	// These count the records of the last claim without and with ordering keys, if none of them
+	// could be delivered. The next such claim then reads more; see readLimit.
+	skippedUnordered, skippedOrdered int
 }
 
-// skipped points to the number of records in the last claim from a source, if none of them could be
-// delivered. The two sources of a topic take turns, so they cannot share the number.
+// skipped returns the counter of undeliverable records for a source. Claims with and without
+// ordering keys alternate, so each kind needs its own counter.
 func (c *cursor) skipped(from source) *int {
 	if from.ordered {
 		return &c.skippedOrdered
@@ -49,14 +53,14 @@ type cursors struct {
 
 func newCursors() *cursors { return &cursors{byTopic: map[string]cursor{}} }
 
-// get returns what is known about a topic.
+// get returns a copy of a topic's cursor.
 func (f *cursors) get(topic string) cursor {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.byTopic[topic]
 }
 
-// update changes what is known about a topic.
+// update changes a topic's cursor under the lock.
 func (f *cursors) update(topic string, change func(*cursor)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,9 +78,10 @@ func (f *cursors) of(topic string, asked time.Time) time.Time {
 	return time.Time{}
 }
 
-// reached records how far a claim has come. due is the due time of its last record if it returned
-// its full limit, and zero otherwise. If another claim has come further in the meantime, its due
-// time remains.
+// reached moves a topic's cursor after a claim. from is the due time at which the claim started,
+// and asked is when it was sent. due is the due time of its last record if it returned its full
+// limit, and zero otherwise. If a parallel claim has already moved the cursor further, it stays
+// there.
 func (f *cursors) reached(topic string, from, asked, due time.Time) {
 	f.update(topic, func(known *cursor) {
 		if from.IsZero() {
@@ -90,20 +95,21 @@ func (f *cursors) reached(topic string, from, asked, due time.Time) {
 	})
 }
 
-// asked records the result of a query for the topic's work.
-func (f *cursors) asked(topic string, now time.Time, ordered bool) {
+// notePoll records when a topic was polled, and whether it had records with ordering keys.
+func (f *cursors) notePoll(topic string, now time.Time, ordered bool) {
 	f.update(topic, func(known *cursor) {
-		known.asked = now
+		known.polled = now
 		known.ordered = known.ordered || ordered
 	})
 }
 
-// recentPast is how long before the present the claims of a bloated topic start. Messages of
-// transactions that last longer wait for lookBack.
+// recentPast is how far back a claim looks when it takes only recently due records, because reading
+// from the oldest one is too slow. Messages of transactions that last longer wait for a slower,
+// complete scan.
 const recentPast = 10 * time.Second
 
-// recent returns where the claims of a bloated topic start after one that has found all records
-// that were due at the given time of this process.
+// recent returns the due time that is recentPast before asked, converted from this process's clock
+// to the database's. The claims of a bloated topic start there once they have caught up.
 func (f cursor) recent(asked time.Time) time.Time { return asked.Add(f.ahead - recentPast) }
 
 func (f *cursors) bloatedTopics() (topics []string) {
@@ -117,8 +123,9 @@ func (f *cursors) bloatedTopics() (topics []string) {
 	return topics
 }
 
-// setBloated sets whether a topic is bloated. now is the database's time, and asked is the time of
-// this process before it sent the query for it.
+// setBloated sets whether a topic's claims skip its oldest records, and moves its cursor
+// accordingly. now is the database's time, and asked is this process's time just before it queried
+// now. Together they give the difference between the clocks.
 func (f *cursors) setBloated(topic string, bloated bool, now, asked time.Time) {
 	f.update(topic, func(known *cursor) {
 		known.ahead = now.Sub(asked)

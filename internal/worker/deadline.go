@@ -13,9 +13,9 @@ type deadline struct {
 	at     time.Time
 
 	mu     sync.Mutex
-	inner  context.Context // nil until it is needed
+	inner  context.Context // the real context with the deadline; nil until it is needed
 	cancel context.CancelFunc
-	ended  bool // before at, and without inner
+	ended  bool // end was called before the deadline, so inner must start out cancelled
 }
 
 // Deadline implements [context.Context].
@@ -32,11 +32,13 @@ func (d *deadline) Done() <-chan struct{} { return d.current(true).Done() }
 // Err implements [context.Context].
 func (d *deadline) Err() error { return d.current(false).Err() }
 
-// Value implements [context.Context]. Package context finds inner through it, and so needs no
-// goroutine for a derived context.
+// Value implements [context.Context]. It delegates to inner once that exists, which lets package
+// context attach a derived context to inner without starting a goroutine.
 func (d *deadline) Value(key any) any { return d.current(false).Value(key) }
 
-// current returns inner, or the parent as long as that gives the same results.
+// current returns the context to delegate to. That is the parent for as long as it would give the
+// same results. The real context is created when the caller needs a Done channel (waits), or when
+// the deadline has passed or end has been called.
 func (d *deadline) current(waits bool) context.Context {
 	d.mu.Lock()
 	defer d.mu.Unlock()

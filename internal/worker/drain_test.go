@@ -47,7 +47,7 @@ func TestDrainFindsTheFirstOrderingKey(t *testing.T) {
 		cfg.Settings.BatchSize = 10
 		cfg.Send = func(_ context.Context, c *store.Claim) (string, error) {
 			if c.ID == 50 {
-				f.addKeyed("late", 1)
+				f.addOrdered("late", 1)
 			}
 			return "", nil
 		}

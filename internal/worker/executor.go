@@ -10,14 +10,15 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// executor has what the senders of all sessions share: it protects calls of the application's code,
-// turns their results into verdicts, and reports them.
+// executor is shared by all senders of a worker. It guards calls of the application's code against
+// panics, turns their results into verdicts, and reports these to OnEvent and the log.
 type executor struct {
 	shared   *shared
-	inFlight *flights           // separate, so that its timer does not keep the worker alive
-	streaks  map[string]*streak // by topic
+	inFlight *flights           // a separate object, so its timer does not keep the worker alive
+	streaks  map[string]*streak // the recent successes and rejections of each topic
 
-	// The hint about errors without a code was logged, for a transport and for Before.
+	// These are set once the hint about errors without a code has been logged for a transport and
+	// for Before, so that each hint appears only once.
 	uncoded, uncodedBefore atomic.Bool
 }
 
@@ -46,7 +47,7 @@ func (e *executor) report(ctx context.Context, o outcome, v Verdict, took time.D
 		case v.Category == policy.CategoryCredentials && refusedByMailServer(v.Code):
 			text = "outbox: the mail server refused a message; check the sender's address, its " +
 				"permission to relay, and the server's spam policy"
-		case v.Category == policy.CategoryCredentials: // nobody may have been asked
+		case v.Category == policy.CategoryCredentials: // they may not have reached the provider
 			text = "outbox: credentials are missing or invalid; the topic's messages are waiting"
 		}
 		e.shared.cfg.Logger.ErrorContext(ctx, text,
@@ -60,13 +61,14 @@ func (e *executor) report(ctx context.Context, o outcome, v Verdict, took time.D
 }
 
 // refusedByMailServer reports whether a code is an SMTP refusal that is not about the login, such
-// as 550 5.7.1. It has the category credentials only so that the message waits for a person.
+// as 550 5.7.1. Such a failure has the category "credentials" only so that the message waits until
+// a person has fixed the cause, and it needs a different log line.
 func refusedByMailServer(code string) bool {
 	reply, status, _ := strings.Cut(code, " ")
 	return len(reply) == 3 && strings.HasPrefix(reply, "55") && status != "5.7.8"
 }
 
-// explainUncoded logs once how to see the cause of errors without a code.
+// explainUncoded logs, only once, how to make the cause of errors without a code visible.
 func (e *executor) explainUncoded(topic string, fromBefore bool) {
 	source, logged := "the transport", &e.uncoded
 	if fromBefore {
@@ -92,8 +94,8 @@ func logLine(status policy.Status) (slog.Level, string) {
 	}
 }
 
-// logAttempt logs the result of an attempt. It checks first whether the level is enabled, because
-// the attributes cost more than the check.
+// logAttempt logs the result of an attempt. It first checks whether the level is enabled, to avoid
+// building attributes for a line that is discarded.
 func (e *executor) logAttempt(ctx context.Context, c *claim, v Verdict, took time.Duration) {
 	level, text := logLine(v.Status)
 	if !e.shared.cfg.Logger.Enabled(ctx, level) {

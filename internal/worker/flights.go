@@ -5,22 +5,25 @@ import (
 	"time"
 )
 
-// flights tracks the records that transports of this process are delivering. One timer watches all
-// of them, because nearly every call returns in time.
+// flights tracks the records that this worker's transports are sending right now, and gives up on
+// calls that overrun their timeout. A single timer watches all calls, because nearly every call
+// returns in time.
 type flights struct {
 	mu    sync.Mutex
 	byID  map[int64]flight
 	timer *time.Timer
-	next  time.Time // when the timer fires; zero: it is not set
+	next  time.Time // when the timer fires, or zero if it is not set
 }
 
-// flight is a call of a transport. The zero value is not watched.
+// flight is a transport call in progress. The zero value marks a record as being sent without
+// setting a time limit for it.
 type flight struct {
 	overdue time.Time
-	call    interface{ giveUp() } // called once it is overdue, in a goroutine of its own
+	call    interface{ giveUp() } // giveUp runs in a new goroutine once the call is overdue
 }
 
-// add adds the records of a call. If some are in flight already, it adds none and returns these.
+// add registers the records of a call. If a transport is still sending some of them, it registers
+// none, and returns those.
 func (s *flights) add(claims []*claim, f flight) (running []*claim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,7 +36,7 @@ func (s *flights) add(claims []*claim, f flight) (running []*claim) {
 		return running
 	}
 	s.watch(f)
-	s.byID[claims[0].ID] = f // only the first record of a call is watched
+	s.byID[claims[0].ID] = f // time the call only once, through its first record
 	for _, c := range claims[1:] {
 		s.byID[c.ID] = flight{}
 	}
@@ -60,7 +63,9 @@ func (s *flights) watch(f flight) {
 	s.timer = time.AfterFunc(time.Until(f.overdue), s.giveUpOverdue)
 }
 
-// giveUpOverdue gives up the calls that are overdue. Their records stay in flight.
+// giveUpOverdue gives up on the calls that have overrun their timeout. Their records stay
+// registered until the transport returns, so that this worker does not send them a second time in
+// parallel.
 func (s *flights) giveUpOverdue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

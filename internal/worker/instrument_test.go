@@ -23,7 +23,7 @@ func TestAnInstrumentMayEndItsGoroutine(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeStore()
 				f.add("orders", 50)
-				f.addKeyed("a", 50)
+				f.addOrdered("a", 50)
 				cfg := testConfig()
 				cfg.Concurrency = 2
 				cfg.Topics["orders"] = Topic{PerTenant: 2}

@@ -8,7 +8,7 @@ import (
 // interval limits how often something is done. It is safe for concurrent use.
 type interval struct{ last atomic.Pointer[time.Time] }
 
-// due reports whether it has not returned true within d.
+// due reports whether the action may be done now, which it may at most once in every d.
 func (i *interval) due(d time.Duration) bool {
 	last := i.last.Load()
 	now := time.Now()

@@ -11,8 +11,9 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// The pause before Listen is called again doubles with each failure. It is short at first, because
-// a proxy or the server may close the idle connection every few seconds.
+// After Config.Listen fails, the worker pauses before it calls it again, and the pause doubles with
+// each failure. It is short at first, because a proxy or the server may close the idle connection
+// every few seconds.
 const (
 	listenPause    = time.Second
 	maxListenPause = time.Minute
@@ -23,9 +24,9 @@ const (
 // failure, such as an unsuitable driver, is logged only once.
 func (w *Worker) listen(ctx context.Context) {
 	var logged time.Time
-	var permanent bool     // the failure that was logged last
-	var failed atomic.Bool // a failure was logged, and nothing heard since
-	var worked atomic.Bool // the current call has heard something
+	var permanent bool     // the last logged failure was permanent
+	var failed atomic.Bool // a failure was logged, and no announcement has arrived since
+	var worked atomic.Bool // the current call of Listen has received an announcement
 	heard := func() {
 		worked.Store(true)
 		if failed.CompareAndSwap(true, false) {
@@ -57,12 +58,13 @@ func (w *Worker) listen(ctx context.Context) {
 	}
 }
 
-// echoWithin is how soon a process usually hears its own announcement.
+// echoWithin is the time within which a process usually receives its own announcement of new
+// messages back from the database.
 const echoWithin = 10 * time.Millisecond
 
-// wakeUnlessEcho is Wake for an announcement. It ignores the first one just after a call of Wake,
-// which is probably about the same message. If it is not, the rounds that follow that call find the
-// other message too.
+// wakeUnlessEcho wakes the claim loops when the listener receives an announcement of new messages.
+// It ignores the first announcement just after a call of Wake, because that is probably this
+// process's own. If it was another's, the repeated claims after Wake find that message too.
 func (w *Worker) wakeUnlessEcho() {
 	within := min(echoWithin, w.shared.cfg.PollInterval/4)
 	w.eachPipeline(func(l *pipeline) {
@@ -76,7 +78,8 @@ func (w *Worker) wakeUnlessEcho() {
 // errListenerEnded is the failure of a listener that has returned nil or ended its goroutine.
 var errListenerEnded = &policy.Failure{Code: "listener_ended"}
 
-// listenOnce calls Config.Listen, and returns an error however it ends.
+// listenOnce calls Config.Listen, and returns an error even if that returns nil, panics or ends its
+// goroutine.
 func (w *Worker) listenOnce(ctx context.Context, heard func()) error {
 	ended := make(chan error, 1)
 	go func() {

@@ -7,8 +7,9 @@ import (
 	"github.com/gorm-outbox/outbox/internal/sleep"
 )
 
-// claimPast claims all records of a part of the past, and returns how long the last claim took. If
-// the rate of the topic holds them back, they get its tokens before newer records.
+// claimPast claims all records in a range of due times that ordinary claims skip, and returns how
+// long the last claim took. If the topic's rate runs out of tokens, these older records get the
+// next tokens before newer records do.
 func (c *claimer) claimPast(ctx context.Context, part source) (time.Duration, error) {
 	defer c.putPastFirst(part.topic, false)
 	for c.continueLookBack(ctx, part.topic) {
@@ -19,7 +20,7 @@ func (c *claimer) claimPast(ctx context.Context, part source) (time.Duration, er
 		var refill time.Duration
 		part.refill = &refill
 		began := time.Now()
-		found, more, err := c.claimInTurn(ctx, part, n)
+		found, more, err := c.claimAlternating(ctx, part, n)
 		took := max(time.Since(began)-c.roundTrips(), 0)
 		c.submit(found)
 		c.pipeline.unreserve(n - len(found))
@@ -34,31 +35,32 @@ func (c *claimer) claimPast(ctx context.Context, part source) (time.Duration, er
 	return 0, errNotClaimable
 }
 
-// keysRest is how many times as long as an empty claim of ordering keys their next turn waits, so
-// that idle keys cost the past little of its rate.
-const keysRest = 20
+// orderedWaitFactor limits the time that lookBack spends on ordering keys with nothing due. After
+// an empty ordered claim, it waits 20 times that claim's duration before it tries another.
+const orderedWaitFactor = 20
 
-// claimInTurn claims from a part of the past, unless records with ordering keys are next in line
-// for the tokens of the topic's rate. The claim loop cannot take those tokens, because claimPast
-// asks for each as soon as it is due.
-func (c *claimer) claimInTurn(
+// claimAlternating claims older records from part, or records with ordering keys if they are next
+// in line for the tokens of the topic's rate. Otherwise those records would starve: claimPast takes
+// each token as soon as it is available, so the claim loop gets none.
+func (c *claimer) claimAlternating(
 	ctx context.Context, part source, limit int,
 ) (found []*claim, more bool, err error) {
 	began := time.Now()
 	known := c.cursors.get(part.topic)
-	if known.ordered && known.orderedFirst && !began.Before(known.keysRested) {
+	if known.ordered && known.orderedFirst && !began.Before(known.orderedAfter) {
 		ordered := source{topic: part.topic, ordered: true, refill: part.refill}
 		found, _, err = c.claimFrom(ctx, ordered, limit)
 		if len(found) > 0 || *part.refill > 0 || err != nil {
 			return found, true, err
 		}
-		rested := time.Now().Add(min(keysRest*time.Since(began), fullScan))
-		c.cursors.update(part.topic, func(known *cursor) { known.keysRested = rested })
+		rested := time.Now().Add(min(orderedWaitFactor*time.Since(began), fullScan))
+		c.cursors.update(part.topic, func(known *cursor) { known.orderedAfter = rested })
 	}
 	return c.claimFrom(ctx, part, limit)
 }
 
-// putPastFirst sets whether the claim loop leaves the records without ordering keys to lookBack.
+// putPastFirst sets whether the claim loop stops claiming a topic's records without ordering keys,
+// so that the older records that lookBack has found get the tokens of the rate.
 func (c *claimer) putPastFirst(topic string, first bool) {
 	if c.cursors.get(topic).pastFirst == first {
 		return
@@ -69,15 +71,17 @@ func (c *claimer) putPastFirst(topic string, first bool) {
 	}
 }
 
-// pastShare returns the part of the capacity that claimPast gets. It is a quarter, so that other
-// claims do not wait for a slow one, rounded up to whole calls of the transport.
+// pastShare returns how much of the pipeline's free capacity a claim of older records may reserve.
+// It is a quarter, rounded up to whole transport calls, so that ordinary claims can continue while
+// that slow claim runs.
 func (c *claimer) pastShare(capacity int) int {
 	call := c.pool.perCall
 	return min((capacity+4*call-1)/(4*call)*call, capacity)
 }
 
-// awaitShare reserves claimPast's share of the capacity, and returns it. If none is free, it waits
-// for an offer from the claim loop, and returns zero after lookBackStep.
+// awaitShare reserves capacity in the pipeline for claimPast, and returns the number of records
+// that it may claim. If no capacity is free, it waits for the claim loop to hand some over, and
+// returns zero if that takes longer than lookBackStep.
 func (c *claimer) awaitShare(ctx context.Context) int {
 	if n := c.pipeline.reserve(1); n > 0 {
 		share := c.pastShare(n)
@@ -96,8 +100,9 @@ func (c *claimer) awaitShare(ctx context.Context) int {
 	}
 }
 
-// offerShare gives claimPast its share of reserved capacity if it is waiting, and returns the rest.
-// During a backlog, the claim loop would otherwise take every free sender first.
+// offerShare hands part of the claim loop's reserved capacity to claimPast if that is waiting for
+// some, and returns the rest. During a backlog, the claim loop would otherwise take every free
+// sender first.
 func (c *claimer) offerShare(reserved int) (rest int) {
 	share := c.pastShare(reserved)
 	select {

@@ -17,8 +17,8 @@ func (w *Worker) RunOnce(ctx context.Context) Summary {
 	return s.tally.summary()
 }
 
-// claimBatch divides one batch among the pipelines, in proportion to their number of topics.
-// Pipelines with more records then share the rest.
+// claimBatch makes the claims of RunOnce. It divides the limit among the pipelines in proportion to
+// their number of topics. Pipelines that have more records then share what is left.
 func (s *session) claimBatch(ctx context.Context) {
 	settings := s.shared.settings.Load()
 	limit := 0
@@ -29,7 +29,8 @@ func (s *session) claimBatch(ctx context.Context) {
 		capacity[l] = min(l.pool.round(settings), max(l.room(), 1))
 		limit = max(limit, capacity[l])
 	}
-	first := rand.IntN(len(s.pipelines)) // a small batch has no share for the last ones
+	// Start at a random pipeline, because a small limit leaves nothing for the last ones.
+	first := rand.IntN(len(s.pipelines))
 	pipelines := slices.Concat(s.pipelines[first:], s.pipelines[:first])
 	for len(pipelines) > 0 && limit > 0 && ctx.Err() == nil {
 		topics := 0
@@ -41,13 +42,14 @@ func (s *session) claimBatch(ctx context.Context) {
 			n := len(l.pool.topics)
 			share := min((limit*n+topics-1)/topics, capacity[l])
 			topics -= n
-			if share <= 0 { // a claim can exceed its limit to complete a keyed call
+			if share <= 0 { // the limit is used up, or was exceeded to complete a keyed call
 				continue
 			}
 			claimed, more, err := claimOnce(ctx, l, share)
 			limit -= claimed
 			capacity[l] -= claimed
-			if more && err == nil && claimed == share { // others only have records to close
+			// A pipeline that did not fill its share has nothing more to deliver.
+			if more && err == nil && claimed == share {
 				next = append(next, l)
 			}
 		}
@@ -55,8 +57,9 @@ func (s *session) claimBatch(ctx context.Context) {
 	}
 }
 
-// claimOnce claims up to limit records for RunOnce, and submits them together. Otherwise the same
-// round could claim a message again that was released or must be retried.
+// claimOnce claims up to limit records for RunOnce, and passes them to the senders only after the
+// last statement. Otherwise a message that was released or failed quickly could be claimed twice in
+// one round.
 func claimOnce(ctx context.Context, l *pipeline, limit int) (claimed int, more bool, err error) {
 	var claims []*claim
 	c := newClaimer(l)

@@ -5,20 +5,25 @@ import (
 	"time"
 )
 
-// On a topic with keyed calls, each message with an ordering key needs a call of its own. The limit
-// of a round assumes shared calls, so it would let these messages occupy the senders for too long.
+// On a topic with keyed calls, each message with an ordering key needs a call of its own. The usual
+// claim limit assumes that many messages share a call, so it would claim far too many of these
+// messages, and they would occupy the senders for too long.
 
-// claimOrderedShare is claimOrdered for such a topic.
+// claimOrderedShare claims records with ordering keys on a topic with keyed calls. Each of them
+// needs its own call, so it lets only as many start as orderedShare allows.
 func (c *claimer) claimOrderedShare(
 	ctx context.Context, from source, limit int,
 ) (found []*claim, more bool, err error) {
 	share := min(limit, c.pipeline.orderedShare())
 	read := share
-	if !c.pool.atMostOnce { // after a crash, the surplus would have an unknown outcome
+	// With AtMostOnce, claim no extra records, because a crash would leave their outcome unknown.
+	if !c.pool.atMostOnce {
 		read = c.readLimit(from, share, limit)
 	}
 	if read == 0 {
-		c.pool.rotation.continueWith(from) // or other messages would take every free sender
+		// Go first in the next round, or messages without ordering keys would take every free
+		// sender.
+		c.pool.rotation.continueWith(from)
 		return nil, false, nil
 	}
 	found, more, err = c.claimOrdered(ctx, from, read)
@@ -26,9 +31,10 @@ func (c *claimer) claimOrderedShare(
 	return found, more && countRuns(found) < read, err
 }
 
-// orderedShare returns how many more messages with ordering keys the pipeline may claim: enough for
-// its idle senders. If it claims ahead, they may have as many calls as the other messages, and at
-// least those that the senders will start within a second.
+// orderedShare returns how many more messages with ordering keys a pipeline with keyed calls may
+// claim. There is always one for each idle sender. If the pool also queues messages for busy
+// senders, the ordered ones may take as many places in the queue as the others do, and at least as
+// many as the senders will start within a second.
 func (l *pipeline) orderedShare() int {
 	if !l.pool.claimsAhead() {
 		return l.idle()
@@ -39,7 +45,8 @@ func (l *pipeline) orderedShare() int {
 	return max(l.idle(), max(others, soon)-ordered)
 }
 
-// blockSurplus marks the open claims after the first n, so that the senders release them.
+// blockSurplus marks all deliverable claims after the first n, so that the senders release them
+// without an attempt.
 func blockSurplus(found []*claim, n int) {
 	for _, c := range found {
 		if c.Closed == "" {
@@ -49,8 +56,8 @@ func blockSurplus(found []*claim, n int) {
 	}
 }
 
-// countRuns returns how many senders the claims need: one for each run, and none for a record that
-// the claim has closed.
+// countRuns returns how many senders the claims need. The claims of one ordering key share a
+// sender, and a record that the claim statement has finished needs none.
 func countRuns(found []*claim) (runs int) {
 	for _, c := range found {
 		if c.Closed == "" && !c.follows {

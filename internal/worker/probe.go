@@ -7,8 +7,9 @@ import (
 	"github.com/gorm-outbox/outbox/internal/store"
 )
 
-// claimProbes claims up to limit messages that are chosen to probe the open breakers of a topic, or
-// to follow a successful probe. If it finds none, the next ordinary claim supplies the probe.
+// claimProbes claims up to limit messages that were chosen as likely to succeed, either to test a
+// provider whose breaker is open or to be sent first after a successful test. If it finds none, a
+// message of the next ordinary claim serves as the probe.
 func (c *claimer) claimProbes(
 	ctx context.Context, topic string, limit int,
 ) (found []*claim, err error) {
@@ -26,7 +27,7 @@ func (c *claimer) chooseProbes(
 ) ([]store.Candidate, error) {
 	lanes := c.shared.lanes.NeedProbes(topic)
 	if len(lanes) == 0 {
-		return c.shared.lanes.Followers(topic, limit), nil
+		return c.shared.lanes.AfterProbe(topic, limit), nil
 	}
 	ctx, cancel := c.shared.statementContext(ctx)
 	defer cancel()
@@ -49,7 +50,8 @@ func (c *claimer) claimCandidate(
 		return found, err
 	}
 	r.ID = probe.ID
-	r.Until = probe.DueAt.Add(time.Millisecond) // a retry or a pause may have postponed it since
+	// Skip the record if a retry or a pause has postponed it since it was chosen.
+	r.Until = probe.DueAt.Add(time.Millisecond)
 	found, _, err = c.lease(ctx, r, false, c.unordered)
 	return found, err
 }

@@ -8,28 +8,28 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// sender is a goroutine of a pipeline that calls the transport. It takes a batch from the queue,
-// and delivers it and the claims that follow in its runs. Without Topic.Batch, a batch has one
-// message.
+// sender is a goroutine of a pipeline that calls the transport. It takes a batch from the queue and
+// delivers it, followed by the later claimed messages with the same ordering keys. Without
+// Topic.Batch, a batch has one message.
 //
-// Code of the application can end the goroutine with runtime.Goexit, or never return. The sender
-// therefore has all its state in fields, so that another goroutine can continue where it was.
+// The application's code can end the goroutine with runtime.Goexit, or never return. The sender
+// therefore keeps all its state in fields, so that another goroutine can continue where it stopped.
 type sender struct {
 	*pipeline
-	ctx    context.Context // never cancelled
-	source <-chan []*claim // the queue; nil: it ends after its first batch
+	ctx    context.Context // not cancelled at shutdown, so that attempts can finish
+	source <-chan []*claim // the pipeline's queue; nil if the sender has only one batch
 
-	busy     bool       // it has a slot of the pool
-	tenant   *tenant    // whose slot it has; nil: none
-	todo     [][]*claim // batches that it has not started
-	starting []*claim   // the batch that may start
-	attempt  *attempt   // ready for the transport
-	next     []*claim   // the next claims of the runs
-	reports  []report   // of concluded attempts
-	reported int        // how many of them are done
+	busy     bool       // the sender occupies one of the pool's slots
+	tenant   *tenant    // the tenant whose PerTenant slot the sender occupies, or nil
+	todo     [][]*claim // batches that the sender has taken and not yet started
+	starting []*claim   // the batch that has passed all checks, and is attempted next
+	attempt  *attempt   // the attempt whose transport call comes next, or nil
+	next     []*claim   // messages whose predecessors in their ordering keys have finished
+	reports  []report   // finished attempts to pass to OnEvent and the log
+	reported int        // how many of the reports have been passed on
 }
 
-// report is an attempt at one message, for OnEvent, the log and the instruments.
+// report describes a finished attempt at one message, for OnEvent, the log and the instrumentation.
 type report struct {
 	outcome outcome
 	verdict Verdict
@@ -38,7 +38,7 @@ type report struct {
 
 // run delivers batches until the queue is closed.
 func (s *sender) run() {
-	ended := false // for this goroutine
+	ended := false // stays false if this goroutine is ended by runtime.Goexit
 	defer func() {
 		if !ended {
 			go s.run()
@@ -67,16 +67,17 @@ func (s *sender) run() {
 	}
 }
 
-// fetch returns the slots of the finished batch and waits for another. It returns false at the end.
+// fetch gives back the slots that the finished batch used, and waits for the next batch. It returns
+// false when there are no more.
 func (s *sender) fetch() bool {
 	if s.busy {
 		s.free(s.tenant)
 		s.busy = false
-		s.starting = nil // or it would keep the payloads in memory
+		s.starting = nil // let the garbage collector free the payloads
 	}
 	if s.source != nil {
 		for batch := range s.source {
-			if s.hoards(batch[0]) {
+			if s.shouldReleaseQueued(batch[0]) {
 				s.release(batch)
 				continue
 			}
@@ -90,7 +91,8 @@ func (s *sender) fetch() bool {
 	return false
 }
 
-// take waits for a slot of the pool, which overlapping sessions share.
+// take assigns a batch to the sender. It first waits for a slot of the pool, which keeps
+// overlapping sessions together within the pool's concurrency.
 func (s *sender) take(batch []*claim, t *tenant) {
 	s.pool.slots <- struct{}{}
 	s.busy = true
@@ -98,8 +100,9 @@ func (s *sender) take(batch []*claim, t *tenant) {
 	s.todo = append(s.todo, batch)
 }
 
-// withhold releases the claims that may not start, records which messages have expired, and returns
-// the others. A repeated call is released as a whole.
+// withhold returns the claims of a batch that may be attempted now. It releases those that may not
+// start, for example because their lane is held or too little of the lease is left, and marks
+// expired messages as expired. A repeated keyed call is released either whole or not at all.
 func (s *sender) withhold(batch []*claim) []*claim {
 	releases := func(c *claim) bool {
 		return closed(s.stop) || c.blocked || c.left() < c.settings.Timeout+LeaseMargin
@@ -131,18 +134,18 @@ func (s *sender) withhold(batch []*claim) []*claim {
 	return batch
 }
 
-// begin starts the instruments and the timeout of an attempt, and calls Before.
+// begin prepares an attempt. It starts the instrumentation and the timeout, and calls Before.
 func (s *sender) begin() {
 	for _, c := range s.starting {
 		s.executor.beginAttempt(s.ctx, c)
 	}
 	first := s.starting[0]
 	a := &attempt{sender: s, claims: s.starting, began: time.Now()}
-	s.moved.set(a.began)
+	s.lastStart.set(a.began)
 	if s.tenant != nil {
-		s.tenant.moved.set(a.began)
+		s.tenant.lastStart.set(a.began)
 	}
-	a.limited = deadline{parent: first.ctx, at: a.began.Add(first.settings.Timeout)}
+	a.timeout = deadline{parent: first.ctx, at: a.began.Add(first.settings.Timeout)}
 	s.starting = nil
 	s.attempt = a
 	if first.before != nil {
@@ -150,9 +153,9 @@ func (s *sender) begin() {
 	}
 }
 
-// conclude passes outcomes to the recorder, which writes them in one statement. They are reported
-// afterwards, so that OnEvent does not delay the write. continues means that their runs may
-// continue.
+// conclude passes the outcomes of an attempt to the recorder, which writes them in one statement.
+// They are reported afterwards, so that OnEvent does not delay the write. If continues is false,
+// the later claimed messages with the same ordering keys are released instead of sent.
 func (s *sender) conclude(claims []*claim, verdicts []Verdict, took time.Duration, continues bool) {
 	s.pool.observe(took)
 	var all outcome
@@ -171,7 +174,8 @@ func (s *sender) conclude(claims []*claim, verdicts []Verdict, took time.Duratio
 	s.toRecorder(all)
 }
 
-// add adds an outcome to those of one statement, and either ends or continues its run.
+// add adds an outcome to all, which collects the outcomes for one statement. The next claimed
+// message with the same ordering key is then either queued for this sender or released.
 func (s *sender) add(all *outcome, o outcome, continues bool) {
 	s.endRun(&o, continues)
 	if o.claim.next != nil {
@@ -186,10 +190,11 @@ func (s *sender) add(all *outcome, o outcome, continues bool) {
 	}
 }
 
-// report reports the next concluded attempt, at most once.
+// report passes the next finished attempt to OnEvent, the log and the instrumentation. It removes
+// the attempt first, so that it is not reported twice if one of them ends the goroutine.
 func (s *sender) report() {
 	r := s.reports[s.reported]
-	s.reports[s.reported] = report{} // or it would keep the payload in memory
+	s.reports[s.reported] = report{} // let the garbage collector free the payload
 	s.reported++
 	if s.reported == len(s.reports) {
 		s.reports = s.reports[:0]

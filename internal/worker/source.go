@@ -12,10 +12,11 @@ import (
 type source struct {
 	topic   string
 	ordered bool
-	since   time.Time // only for lookBack: the records due from this time
-	until   time.Time // to that one
+	since   time.Time // if until is set, only records due from this time are claimed
+	until   time.Time // if set, only records due before this time are claimed; see lookBack
 
-	// refill, if set, receives the time until the next token if the rate of the topic has none.
+	// If refill is not nil and the topic's rate has no tokens left, the claim stores the time until
+	// the next token in it.
 	refill *time.Duration
 }
 
@@ -29,16 +30,17 @@ func (s source) compare(other source) int {
 	return cmp.Compare(s.topic, other.topic)
 }
 
-// rotation remembers which source the next round begins with, so that every source gets its turn
-// even if rounds are small.
+// rotation remembers which source the next round of claims begins with, so that every topic is
+// served even if a round has capacity for only a few records.
 type rotation struct {
 	mu   sync.Mutex
 	next source
 }
 
-// begin returns the sources of a round in the order of their turns. They must be sorted. Unless
-// the round ends early, the next one begins with the second topic, not with the second source: if
-// the messages in order came first, their claim would get only half of the round.
+// begin rotates the sorted sources so that a different topic comes first in each round of claims.
+// Unless the round ends early, the next one begins with the second topic rather than the second
+// source. Otherwise a topic's ordered source would come first, and its claim would get only half of
+// the round's capacity.
 func (r *rotation) begin(sources []source) []source {
 	r.mu.Lock()
 	defer r.mu.Unlock()

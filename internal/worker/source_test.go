@@ -44,26 +44,26 @@ func TestManyTopicsShareTheSenders(t *testing.T) {
 	})
 }
 
-// With one sender, a round takes one message. Both kinds of messages of a topic have their turns.
-func TestMessagesWithAndWithoutKeysTakeTurns(t *testing.T) {
+// With one sender, a round takes one message. Both kinds of messages of a topic are claimed.
+func TestMessagesWithAndWithoutKeysAlternate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeStore()
 		f.add("orders", 200)
-		f.addKeyed("a", 200)
+		f.addOrdered("a", 200)
 		cfg := testConfig()
 		cfg.Concurrency = 1
 		cfg.Topics["orders"] = Topic{AtMostOnce: true}
 		cfg.Send = sendFor(10 * time.Millisecond)
 		runWorker(t, cfg, f)
 		elapse(2 * time.Second)
-		keyed := 0
+		ordered := 0
 		for _, r := range f.snapshot() {
 			if r.status == policy.StatusSent && r.OrderingKey != "" {
-				keyed++
+				ordered++
 			}
 		}
-		require.Greater(t, keyed, 40)
-		require.Less(t, keyed, 160)
+		require.Greater(t, ordered, 40)
+		require.Less(t, ordered, 160)
 	})
 }
 
@@ -72,7 +72,7 @@ func TestMessagesWithAndWithoutKeysShareARate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeStore()
 		f.add("orders", 200)
-		f.addKeyed("a", 200)
+		f.addOrdered("a", 200)
 		cfg := testConfig()
 		cfg.Topics["orders"] = Topic{Rate: policy.Rate{PerSecond: 5, Burst: 1}}
 		runWorker(t, cfg, f)

@@ -7,34 +7,35 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 )
 
-// streak tracks when the provider of a topic last accepted a message, and its rejections since
-// then. It sees only the attempts of this worker.
+// streak tracks when the provider of a topic last accepted a message, and the rejections since
+// then, in order to notice an account that is refused altogether. It sees only this worker's
+// attempts.
 //
-// An attempt counts from its start. A slow success that began before the provider broke is no
-// evidence that it works.
+// Each attempt is dated by its start, because a slow success that began before the provider broke
+// is no evidence that it still works.
 type streak struct {
-	logged interval // limits the log lines about an account fault, which every message meets
+	logged interval // limits log lines about an account fault, which affects every message
 
 	mu         sync.Mutex
-	accepted   time.Time // start of the last successful attempt; zero: there was none
-	since      time.Time // start of the first rejected attempt after it; zero: there was none
+	accepted   time.Time // when the last successful attempt started, or zero
+	since      time.Time // when the first rejected attempt since that success started, or zero
 	rejections policy.Refusals
-	suspect    bool // the rejections suggest an account fault
+	suspect    bool // the rejections suggest that the account is at fault
 
-	recent [convincing]time.Time // starts of the last successful attempts, as a ring
-	oldest int                   // index in recent
+	recent [convincingSuccesses]time.Time // a ring buffer of when the last successes started
+	oldest int                            // the index of the oldest entry in recent
 }
 
-// convincing is how many messages a provider must accept to show that the account works. A
+// convincingSuccesses is how many messages a provider must accept to show that the account works. A
 // restricted account may still accept a few, such as a test message to a verified address.
-const convincing = 10
+const convincingSuccesses = 10
 
 // accept adds a successful attempt that started at began.
 func (s *streak) accept(began time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.recent[s.oldest] = began
-	s.oldest = (s.oldest + 1) % convincing
+	s.oldest = (s.oldest + 1) % convincingSuccesses
 	if began.After(s.accepted) {
 		s.accepted = began
 	}
@@ -77,7 +78,7 @@ func (s *streak) acceptedSince(c *claim) bool {
 	return c.failedBefore(s.accepted)
 }
 
-// failedBefore reports whether the claim is a retry of an attempt that failed before t.
+// failedBefore reports whether the message has had an earlier attempt, which failed before t.
 func (c *claim) failedBefore(t time.Time) bool {
 	return c.Attempt > 1 && c.LastFailure != nil && t.After(c.failed)
 }

@@ -10,36 +10,38 @@ import (
 	"github.com/gorm-outbox/outbox/internal/store"
 )
 
-// unconfirmed is a claim whose result has not arrived. The database may still have committed it, or
-// may do so later.
+// unconfirmed is a claim statement whose response has not arrived. The database may have committed
+// it anyway, or may do so later, which leaves records leased that nobody sends.
 type unconfirmed struct {
 	store.ClaimRequest
-	ordered bool          // made by ClaimOrdered
-	leased  time.Time     // end of its leases, if it has any
-	next    time.Time     // time of the next try to take it back
-	wait    time.Duration // after that try
+	ordered bool          // the statement was ClaimOrdered
+	leased  time.Time     // when its leases end, if it took any
+	next    time.Time     // when to try next to release its records
+	wait    time.Duration // how long to wait if that try finds no records
 }
 
-// maxUnconfirmed limits the list of unconfirmed claims. It keeps the first ones of an outage,
-// because the later ones have probably not reached the database. A claim that was looked for in
-// vain makes room for a new one.
+// maxUnconfirmed limits how many failed claim statements a pool remembers. It keeps the first ones
+// of an outage, because the later ones have probably not reached the database. A statement for
+// which a search has already found no leases can be replaced by a new one.
 const maxUnconfirmed = 10
 
-// takeBackWait is the time between two tries to take a claim back. It doubles after each try that
-// finds no record.
+// takeBackWait is the time between two tries to release the records of a failed claim statement. It
+// doubles after each try that finds no record.
 const takeBackWait = time.Second
 
-// cancelWait is how long the driver's cancellation of a statement may take to reach the server. A
-// commit that waits for a standby becomes visible only then.
+// cancelWait is how long the driver's cancellation of a statement may take to reach the server. If
+// the statement's commit is waiting for a standby, its leases become visible only after the
+// cancellation, so the worker waits this long before it looks for them.
 const cancelWait = 100 * time.Millisecond
 
-// unconfirmedClaims are the unconfirmed claims of a pool.
+// unconfirmedClaims lists a pool's claim statements that failed but may have leased records.
 type unconfirmedClaims struct {
 	mu  sync.Mutex
 	all []unconfirmed
 }
 
-// add adds a claim, unless its leases end before the next try.
+// add remembers a failed claim statement, unless its leases will have expired anyway by the next
+// try to release them.
 func (u *unconfirmedClaims) add(c unconfirmed) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -54,7 +56,8 @@ func (u *unconfirmedClaims) add(c unconfirmed) {
 	}
 }
 
-// due removes a claim that may be taken back now, and returns it.
+// due removes and returns a failed claim statement for which it is time to try to release the
+// records.
 func (u *unconfirmedClaims) due() (c unconfirmed, found bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -68,8 +71,9 @@ func (u *unconfirmedClaims) due() (c unconfirmed, found bool) {
 	return unconfirmed{}, false
 }
 
-// abandon notes a claim that has failed, and tries to take it back before the next one. If commits
-// succeed only after their timeout, every claim would otherwise use up an attempt of its records.
+// abandon remembers a claim statement that has failed, and tries to release its records before the
+// next claim. Otherwise, on a database whose commits succeed only after the timeout, every claim
+// would use up an attempt of its records without sending them.
 func (c *claimer) abandon(ctx context.Context, u unconfirmed, timedOut bool) {
 	u.next, u.wait = time.Now(), takeBackWait
 	c.pool.unconfirmed.add(u)
@@ -80,8 +84,9 @@ func (c *claimer) abandon(ctx context.Context, u unconfirmed, timedOut bool) {
 	c.takeBackBriefly(ctx)
 }
 
-// takeBackBriefly is takeBack after a failure. The database may hang, so it gives up soon, and
-// well before a job's deadline. A write that waits for a standby commits even so.
+// takeBackBriefly calls takeBack with a short timeout, for use just after a statement has failed.
+// The database may be hanging, so it gives up soon, and well before the deadline of ctx. If the
+// release is only waiting for a standby, it commits despite the timeout.
 func (c *claimer) takeBackBriefly(ctx context.Context) {
 	within := statementTimeout(c.shared.settings.Load().Lease) / 5
 	if deadline, ok := ctx.Deadline(); ok {
@@ -90,9 +95,9 @@ func (c *claimer) takeBackBriefly(ctx context.Context) {
 	c.takeBack(ctx, within)
 }
 
-// takeBack releases the records that unconfirmed claims have leased, so that they neither wait for
-// their leases to expire nor lose an attempt. It reports whether there were any. within limits the
-// time for each claim.
+// takeBack releases the records that failed claim statements have leased, so that they neither wait
+// for their leases to expire nor lose an attempt. It reports whether there were any. within is the
+// timeout for each release.
 func (c *claimer) takeBack(ctx context.Context, within time.Duration) (found bool) {
 	for ctx.Err() == nil {
 		u, due := c.pool.unconfirmed.due()
@@ -106,7 +111,7 @@ func (c *claimer) takeBack(ctx context.Context, within time.Duration) (found boo
 		found = found || released > 0
 		if released == 0 {
 			u.next = time.Now().Add(u.wait)
-			if err == nil { // an outage must not put off the try that follows it
+			if err == nil { // back off only after an empty result, to retry soon after an outage
 				u.wait *= 2
 			}
 			c.pool.unconfirmed.add(u)

@@ -88,7 +88,7 @@ func TestThePauseOfWakeUpsFollowsTheLoad(t *testing.T) {
 	})
 }
 
-func TestALateCommitAfterTheLastNudgeIsFound(t *testing.T) {
+func TestALateCommitAfterTheLastPacedWakeUpIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openShop(t, testConfig())
 		for range 20 {
@@ -101,7 +101,7 @@ func TestALateCommitAfterTheLastNudgeIsFound(t *testing.T) {
 	})
 }
 
-func TestNudgesLeaveBatchesTimeToFill(t *testing.T) {
+func TestPacedWakeUpsLeaveBatchesTimeToFill(t *testing.T) {
 	for wait, calls := range map[time.Duration]int{20 * time.Millisecond: 50, time.Second: 17} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := batchConfig(Topic{Batch: Batch{Size: 100, Wait: wait}})

@@ -85,7 +85,7 @@ func TestASlowWalkRests(t *testing.T) {
 		require.InDelta(t, 1000, steps, 100, "a quarter of 80 s")
 
 		w.enqueue("customer", -time.Minute)
-		worker.Nudge(time.Millisecond)
+		worker.WakePaced(time.Millisecond)
 		elapse(10 * time.Second)
 		require.Equal(t, 1, w.count(policy.StatusSent), "a pass follows the rest")
 	})

@@ -14,10 +14,10 @@ type Worker struct {
 	shared   *shared
 	executor *executor
 	pools    []*pool
-	totals   *counter // separate, so that its readers do not keep the worker alive
+	totals   *counter // a separate object, so that its readers do not keep the worker alive
 
 	mu       sync.Mutex
-	sessions []*session // in progress
+	sessions []*session // the calls of Run, Drain and RunOnce that are in progress
 }
 
 // New returns a worker. It starts no goroutine.
@@ -38,10 +38,11 @@ func New(cfg Config, s Store) *Worker {
 // Totals returns the counts of all sessions so far.
 func (w *Worker) Totals() Summary { return w.totals.summary() }
 
-// Counts returns a function that returns the same as Totals, but does not keep the worker alive.
+// Counts returns a function that returns the same as Totals. Keeping that function does not prevent
+// the worker from being garbage collected.
 func (w *Worker) Counts() func() Summary { return w.totals.summary }
 
-// Wake makes every claim loop poll immediately.
+// Wake makes every claim loop look for messages immediately, and again after short pauses.
 func (w *Worker) Wake() {
 	now := time.Now()
 	w.eachPipeline(func(l *pipeline) {
@@ -50,13 +51,14 @@ func (w *Worker) Wake() {
 	})
 }
 
-// Nudge is Wake for a process that enqueues continuously. waited is how long the first message has
-// waited for the nudge. Every claim loop polls only once, because the next nudge follows after
-// about the same time, and many small claims would slow down the application.
-func (w *Worker) Nudge(waited time.Duration) {
+// WakePaced replaces Wake in a process that enqueues continuously, and which therefore wakes the
+// worker only at intervals. waited is how long the oldest new message has waited for this call.
+// Every claim loop looks for messages only once, because the next call follows after about the same
+// time, and many small claims would slow down the application.
+func (w *Worker) WakePaced(waited time.Duration) {
 	w.eachPipeline(func(l *pipeline) {
 		l.waited.Store(int64(waited))
-		signal(l.nudged)
+		signal(l.wokenPaced)
 	})
 }
 
