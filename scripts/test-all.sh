@@ -62,7 +62,8 @@ main)
 	run "$@" $plain
 	# The long part runs these three in full.
 	run -short "$@" ./tests/mix ./tests/schema
-	run -run '^TestABurstAfterAQuietTime$' "$@" ./tests/cost
+	export HISTORY_SEEDS="${HISTORY_SEEDS:-0-5}"
+	run -run '^TestABurstAfter(AQuietTime|ARandomHistory)$' "$@" ./tests/cost
 	detect_races
 	run -run "$concurrent" "$@" $divided
 	run "$@" ./tests/worker ./transports/amqp ./tests/chaos ./tests/operator $others

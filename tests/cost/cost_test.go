@@ -133,8 +133,9 @@ func TestCostDoesNotGrowWithTheOutbox(t *testing.T) {
 
 // result is what a call has read.
 type result struct {
-	rows int
-	err  error
+	rows  int
+	err   error
+	plans []plan // only if the database has a planLog
 }
 
 func (c cost) check(t *testing.T, small, large result) {
@@ -162,7 +163,7 @@ func (d *database) measure(t *testing.T, l layout) (results []result) {
 		if l.prepare != nil {
 			l.prepare(d, t, db)
 		}
-		w := &world{t: t, db: db, targets: d.targets, slow: &slowness{rowsRead: d.rowsRead}}
+		w := &world{t: t, db: db, targets: d.targets, slow: &slowness{rowsRead: d.rowsRead}, plans: d.plans}
 		slow := sync.OnceValue(func() *gorm.DB { return d.connect(t, l.plugin, w.slow) })
 		for _, e := range l.entries {
 			if w.db = db; e.cost.slow {
@@ -180,10 +181,12 @@ func (w *world) measure(e entry) result {
 		w.slow.start(before)
 		err := e.call(w)
 		w.slow.stop()
-		return result{int(w.slow.read.Load()), err}
+		return result{rows: int(w.slow.read.Load()), err: err}
 	}
+	w.plans.take()
 	err := e.call(w)
-	return result{w.rowsRead() - before, err}
+	plans := w.plans.take()
+	return result{w.rowsRead() - before, err, plans}
 }
 
 func (w *world) rowsRead() int {

@@ -4,7 +4,8 @@
 // does so once more with the plans that the calls get when they are repeated.
 //
 // On PostgreSQL and SQLite, it also compares what calls and bursts of messages read with stale
-// statistics and with fresh ones; see stale_test.go.
+// statistics and with fresh ones; see stale_test.go. On PostgreSQL, history_test.go draws the past
+// of a table at random, and checks the plans of a burst that follows.
 //
 // Run it with -v to see the numbers.
 package cost

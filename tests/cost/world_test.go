@@ -20,6 +20,7 @@ type world struct {
 	db      *gorm.DB
 	targets targets
 	slow    *slowness
+	plans   *planLog
 }
 
 // take returns an old record that no other call has taken: a sent, dead or scheduled one.
