@@ -67,5 +67,8 @@ func run(ctx context.Context, o options) error {
 	if err := o.writeJSON(document); err != nil {
 		return err
 	}
+	if err := o.writePage(ctx, samples); err != nil {
+		return err
+	}
 	return samples.Problems()
 }

@@ -25,6 +25,7 @@ type options struct {
 	quick      bool // measure only what the summary needs
 	dsn        string
 	jsonFile   string
+	page       string            // a Markdown file whose tables the results replace
 	before     string            // an earlier build of this program
 	given      map[string]string // the value of each flag, for the report
 }
@@ -54,10 +55,11 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 		"`URL` of a PostgreSQL server, postgres://user@host:port/database; default: a temporary one",
 	)
 	flags.StringVar(&o.jsonFile, "json", "", "`file` for all measurements")
+	flags.StringVar(&o.page, "page", "", "Markdown `file` in which to replace the tables of -quick")
 	flags.StringVar(&o.before, "before", "", "`program`: an earlier build of this one, to compare with")
 	flags.BoolVar(
 		&o.quick, "quick", false,
-		"measure only the table of docs/performance.md; other flags take precedence",
+		"measure only the tables of docs/performance.md; other flags take precedence",
 	)
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -73,7 +75,7 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 		fmt.Fprintln(complain, err)
 	}
 	flags.VisitAll(func(f *flag.Flag) {
-		if f.Name != "dsn" && f.Name != "json" && f.Name != "before" { // places on this machine
+		if !slices.Contains([]string{"dsn", "json", "page", "before"}, f.Name) { // places on this machine
 			o.given[f.Name] = f.Value.String()
 		}
 	})
@@ -121,6 +123,10 @@ func (o options) check() error {
 	}
 	if _, err := exec.LookPath(o.before); o.before != "" && err != nil {
 		return fmt.Errorf("-before: %w", err)
+	}
+	if o.page != "" { // now, and not after half an hour of measurements
+		_, err := updatedPage(o.page, nil)
+		return err
 	}
 	return nil
 }

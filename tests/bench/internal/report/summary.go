@@ -8,7 +8,7 @@ import (
 // Overview has the main results of several cases, in one table for each question.
 type Overview []Section
 
-// Section is a table of an [Overview]. All its ratios have the same kind of baseline.
+// Section is a table of an [Overview].
 type Section struct {
 	Title string
 	Head  []string // titles of the columns, the first of which has those of the rows
@@ -21,12 +21,13 @@ type Row struct {
 	Cells []Cell // those that are zero or missing are shown as a dash
 }
 
-// Cell shows the median of Value, or of Value less Minus.
+// Cell shows the median of Value, of Value less Minus, or of Value divided by Over.
 type Cell struct {
 	Value  Ref
 	Minus  Ref // zero: do not subtract
+	Over   Ref // zero: do not divide
 	Second Ref // shown after a slash; zero: none
-	Base   Ref // Value divided by it is shown in brackets; zero: none
+	Plain  Ref // the same transactions without a message; the ratio to it is shown in brackets
 }
 
 // Refs returns all numbers that the overview shows or is computed from.
@@ -34,7 +35,7 @@ func (o Overview) Refs() (refs []Ref) {
 	for _, section := range o {
 		for _, row := range section.Rows {
 			for _, c := range row.Cells {
-				refs = append(refs, c.Value, c.Minus, c.Second, c.Base)
+				refs = append(refs, c.Value, c.Minus, c.Over, c.Second, c.Plain)
 			}
 		}
 	}
@@ -52,18 +53,23 @@ func (o Overview) Needs(name, contender string) bool {
 func (o Overview) Render(s Samples) string {
 	var tables []string
 	for _, section := range o {
-		rows := [][]string{section.Head}
-		for _, row := range section.Rows {
-			texts := slices.Repeat([]string{"–"}, len(section.Head))
-			texts[0] = row.Title
-			for i, c := range row.Cells {
-				texts[1+i] = c.render(s)
-			}
-			rows = append(rows, texts)
-		}
-		tables = append(tables, "### "+section.Title+"\n\n"+markdown(rows))
+		tables = append(tables, "### "+section.Title+"\n\n"+markdown(section.texts(s)))
 	}
 	return strings.Join(tables, "\n")
+}
+
+// texts returns the text of each cell by row, beginning with the head.
+func (section Section) texts(s Samples) [][]string {
+	rows := [][]string{section.Head}
+	for _, row := range section.Rows {
+		texts := slices.Repeat([]string{"–"}, len(section.Head))
+		texts[0] = row.Title
+		for i, c := range row.Cells {
+			texts[1+i] = c.render(s)
+		}
+		rows = append(rows, texts)
+	}
+	return rows
 }
 
 func (c Cell) render(s Samples) string {
@@ -71,11 +77,14 @@ func (c Cell) render(s Samples) string {
 	if c.Minus != (Ref{}) {
 		value, ok = s.Difference(c.Value, c.Minus)
 	}
+	if c.Over != (Ref{}) {
+		value, ok = s.Ratio(c.Value, c.Over)
+	}
 	parts := []string{cell(value.Median, ok)}
 	if second, ok := s.Spread(c.Second); ok {
 		parts = append(parts, "/", number(second.Median))
 	}
-	if ratio, ok := s.Ratio(c.Value, c.Base); ok {
+	if ratio, ok := s.Ratio(c.Value, c.Plain); ok {
 		parts = append(parts, "("+number(ratio.Median)+")")
 	}
 	return strings.Join(parts, " ")

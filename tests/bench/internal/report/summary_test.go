@@ -17,7 +17,7 @@ func TestOverview(t *testing.T) {
 	}
 	a, b := Ref{"L", "a", "rate"}, Ref{"L", "b", "rate"}
 	o := Overview{{Title: "heading", Head: []string{"what", "one", "two"}, Rows: []Row{
-		{"ratio", []Cell{{Value: a, Base: b}}},
+		{"ratio", []Cell{{Value: a, Plain: b}}},
 		{"others", []Cell{{Value: b, Minus: a}, {Value: a, Second: Ref{"L", "a", "p99"}}}},
 	}}}
 	require.Contains(t, o.Render(samples), "### heading")
