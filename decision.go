@@ -51,6 +51,9 @@ func Suppress(
 // time zone, or nil for UTC. Times are local wall-clock times, including on days when daylight
 // saving time changes; see [policy.QuietUntil].
 //
+// A deferred message cannot serve as the probe of an open [policy.Breaker], so the breaker and its
+// alert can last until the quiet hours end. [Resume] closes the breaker sooner.
+//
 // QuietHours returns [ErrInvalid] if zone is nil, or if from and to are not two different times of
 // day.
 func QuietHours(

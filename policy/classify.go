@@ -157,7 +157,7 @@ type Failure struct {
 	// messages are not slowed down. The attempt counts, and the delay is at least the backoff.
 	RetryAlone bool
 	// Scope says which messages a RetryAfter or a provider failure affects. Defaults to the whole
-	// topic.
+	// topic, which is also the scope of a plain error and of a call that ignores its context.
 	Scope Scope
 	// OutcomeUnknown means that the provider may have accepted the message, as after a timeout.
 	OutcomeUnknown bool

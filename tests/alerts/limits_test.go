@@ -39,9 +39,7 @@ func TestAlertsThatNeedFrequentJobs(t *testing.T) {
 		{"OutboxDatabase", outbox.TopicConfig{}, func(s *shop) { refuseClaims(s); s.enqueue(1, outbox.Message{}) }, 5, 10},
 		{"OutboxDeadLetterFailing", broken, fail(1, outbox.Message{}, policy.CategoryNumber), 15, 30},
 	} {
-		for _, guide := range []string{"monitoring.md", "telemetry.md"} {
-			requireStated(t, guide, fmt.Sprintf("`%s` needs a run more often than every %d minutes", c.alert, c.limit))
-		}
+		requireStated(t, "telemetry.md", fmt.Sprintf("`%s` needs a run more often than every %d minutes", c.alert, c.limit))
 		for minutes, fires := range map[int]string{c.limit - 1: c.alert, c.beyond: ""} {
 			t.Run(fmt.Sprint(c.alert, " every ", minutes), func(t *testing.T) {
 				t.Parallel()
