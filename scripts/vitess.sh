@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# vitess.sh [TEST_FLAG]...: runs tests/vitess on a Vitess keyspace with two shards. The first run builds
-# Vitess, which takes a quarter of an hour on two cores.
+# vitess.sh [TEST_FLAG]...: runs tests/vitess on Vitess keyspaces with two shards and with one. The
+# first run builds Vitess, which takes a quarter of an hour on two cores.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -33,6 +33,18 @@ mkdir -p "$data/mysql/bin" "$data/vt"
 ln -s "$(dirname "$mysql")"/{share,lib} "$data/mysql"
 ln -s "$mysql"/* "$(command -v mysql)" "$data/mysql/bin"
 cp -r tests/vitess/schema "$data"
+
+# vttestserver passes no flags on to vtcombo. Errors must not quote values, and the contract needs
+# more than four connections.
+mkdir -p "$data/root/bin"
+ln -s "$home/config" "$data/root"
+ln -s "$home"/bin/{vttestserver,mysqlctl} "$data/root/bin"
+cat >"$data/root/bin/vtcombo" <<-END
+	#!/bin/sh
+	exec "$home/bin/vtcombo" "\$@" --queryserver-config-terse-errors \\
+		--queryserver-config-pool-size 16 --queryserver-config-transaction-cap 60
+END
+chmod +x "$data/root/bin/vtcombo"
 as=()
 if [ "$(id -u)" = 0 ]; then
 	chown -R nobody "$data"
@@ -46,11 +58,12 @@ cat >"$data/loopback.cnf" <<-END
 	innodb-flush-log-at-trx-commit = 0
 END
 port=$((20000 + RANDOM % 10000))
-"${as[@]}" env VTROOT="$home" VT_MYSQL_ROOT="$data/mysql" VTDATAROOT="$data/vt" HOME="$data" \
-	TMPDIR="$data" PATH="$home/bin:$data/mysql/bin:$PATH" \
-	vttestserver --port=$port --keyspaces=shop,ids --num-shards=2,1 --data-dir="$data/vt" \
-	--extra-my-cnf="$data/loopback.cnf" --schema-dir="$data/schema" --mysql-bind-host=127.0.0.1 \
-	--vtcombo-bind-host=127.0.0.1 --grpc-bind-address=127.0.0.1 >"$data/log" 2>&1 &
+"${as[@]}" env VTROOT="$data/root" VT_MYSQL_ROOT="$data/mysql" VTDATAROOT="$data/vt" HOME="$data" \
+	TMPDIR="$data" PATH="$data/root/bin:$data/mysql/bin:$PATH" \
+	vttestserver --port=$port --keyspaces=shop,ids,plain,sequenced --num-shards=2,1,1,1 \
+	--data-dir="$data/vt" --extra-my-cnf="$data/loopback.cnf" --schema-dir="$data/schema" \
+	--mysql-bind-host=127.0.0.1 --vtcombo-bind-host=127.0.0.1 --grpc-bind-address=127.0.0.1 \
+	>"$data/log" 2>&1 &
 server=$!
 
 # Without mysqladmin, Vitess cannot stop its mysqld, and mysqld_safe would start it again.
@@ -71,4 +84,4 @@ for second in $(seq 120); do
 	fi
 	sleep 1
 done
-cd tests && OUTBOX_VITESS=$gate GOWORK=off go test -race -count=1 -tags vitess "$@" ./vitess
+cd tests && OUTBOX_VITESS=$gate GOWORK=off go test -race -count=1 -timeout 30m -tags vitess "$@" ./vitess

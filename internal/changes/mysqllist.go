@@ -2,6 +2,7 @@ package changes
 
 import (
 	"database/sql"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -46,11 +47,23 @@ func (s *statement) execListing(q *gorm.Statement) (l listing, err error) {
 		return l, err
 	}
 	if l.Result, err = s.exec(q); err != nil {
-		return l, err
+		return l, explainAssignment(err)
 	}
 	var list, tail string // NULL, which is an error, if the list has exceeded max_allowed_packet
 	const read = "SELECT @outbox_list,@outbox_tail,@@auto_increment_increment"
 	err = s.QueryRowContext(s.stmt.Context, read).Scan(&list, &tail, &l.step)
 	l.entries = strings.FieldsFunc(list+tail, func(r rune) bool { return r == ';' })
 	return l, err
+}
+
+// explainAssignment adds the way out to the error with which Vitess refuses the assignments of
+// listed.
+func explainAssignment(err error) error {
+	if !strings.Contains(err.Error(), "VT12001: unsupported: Assignment expression") {
+		return err
+	}
+	return fmt.Errorf("outbox: for models that declare messages, Vitess supports neither upserts, "+
+		"which GORM also uses for Save and associations, nor writes whose condition has a "+
+		"subquery or can change; create the rows and update them by key in separate statements, "+
+		"or replace OutboxMessages with calls to Enqueue: %w", err)
 }

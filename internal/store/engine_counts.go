@@ -66,6 +66,9 @@ WITH walked AS (` + countedColumns + `,
 		CASE WHEN dead_at IS NULL THEN 0 ELSE 1 END AS dead, ordering_key, id
 	FROM {table}`
 
+// keyWindow is a record and the earlier ones of its key.
+const keyWindow = `(PARTITION BY ordering_key ORDER BY id ROWS UNBOUNDED PRECEDING)`
+
 // waitsInOrder lets a record wait for the earlier ones of its key. It has been due no longer than
 // the first, or it would seem late whenever that one is retried. With max instead of sum and
 // first_value, MySQL takes time quadratic in the length of a key's backlog.
@@ -73,7 +76,7 @@ const waitsInOrder = ` LIMIT ?2
 ), queued AS (
 	SELECT due_at, past, held, pending, retry_deferred, leased, sum(dead) OVER w AS dead,
 		sum(dead + held + 1 - past) OVER w AS waiting, first_value(due_at) OVER w AS first_due
-	FROM walked WINDOW w AS (PARTITION BY ordering_key ORDER BY id ROWS UNBOUNDED PRECEDING)
+	FROM walked WINDOW w AS ` + keyWindow + `
 ), counted AS (
 	SELECT past, held, pending, retry_deferred, leased, dead, CASE WHEN pending = 1 AND waiting = 0
 		THEN CASE WHEN first_due > due_at THEN first_due ELSE due_at END END AS due_at

@@ -79,7 +79,7 @@ func (m mysql) insertAll(
 	statement += row + strings.Repeat(", "+row, len(rows)-1)
 	result, err := tx.pool.ExecContext(tx.ctx, statement, args...)
 	if err != nil {
-		return nil, err
+		return nil, s.explainNullID(err)
 	}
 	return s.insertedIDs(tx, rows, result)
 }

@@ -40,7 +40,8 @@ func (s *Store) tableObstacles(db *gorm.DB) ([]string, error) {
 	case sqlite:
 		return readDefects(db, sqliteDefects, table, names)
 	case mysql: // each table has its own index names, and AutoMigrate cannot create the outbox
-		return s.collationObstacles(db)
+		found, err := s.collationObstacles(db)
+		return append(found, s.idObstacles(db)...), err
 	}
 	return nil, nil
 }

@@ -148,7 +148,7 @@ func checkBadPlugin(t *testing.T, db *gorm.DB) {
 			require.ErrorIs(t, err, outbox.ErrInvalid, name)
 		}
 	}
-	require.False(t, db.Migrator().HasTable("outbox"))
+	require.False(t, hasTable(db, "outbox"))
 	err := db.Use(
 		outbox.Plugin{Table: "out box", Tenant: outbox.TenantColumn{Type: "integer"}, MaxAttempts: -1, MaxPayload: -1},
 	)

@@ -44,26 +44,54 @@ func checkObstacles(t *testing.T, db *gorm.DB) {
 // indexes are the suffixes of the index names of an outbox on every engine.
 var indexes = []string{"_key", "_due", "_dead", "_external"}
 
+// hasTable reports whether a table exists. On MySQL it does not ask GORM, which finds no table
+// behind a Vitess gate.
+func hasTable(db *gorm.DB, name string) bool {
+	if db.Name() == "mysql" {
+		return table.Plain(db).Exec("SHOW COLUMNS FROM "+name).Error == nil
+	}
+	return table.Plain(db).Migrator().HasTable(name)
+}
+
+// hasIndex is like hasTable, for an index of a table.
+func hasIndex(t *testing.T, db *gorm.DB, name, index string) bool {
+	t.Helper()
+	if db.Name() != "mysql" {
+		return table.Plain(db).Migrator().HasIndex(name, index)
+	}
+	var found []map[string]any
+	show := "SHOW INDEX FROM " + name + " WHERE Key_name = '" + index + "'"
+	require.NoError(t, table.Plain(db).Raw(show).Scan(&found).Error)
+	return len(found) > 0
+}
+
 func requireSchema(t *testing.T, db *gorm.DB, name string) {
 	t.Helper()
-	migrator := table.Plain(db).Migrator()
-	require.True(t, migrator.HasTable(name))
-	require.True(t, migrator.HasTable(name+"_processed"))
-	require.True(t, migrator.HasTable(name+"_lanes"))
-	require.True(t, migrator.HasTable(name+"_minutes"))
-	require.True(t, migrator.HasTable(name+"_operations"))
-	require.True(t, migrator.HasTable(name+"_workers"))
+	require.True(t, hasTable(db, name))
+	require.True(t, hasTable(db, name+"_processed"))
+	require.True(t, hasTable(db, name+"_lanes"))
+	require.True(t, hasTable(db, name+"_minutes"))
+	require.True(t, hasTable(db, name+"_operations"))
+	require.True(t, hasTable(db, name+"_workers"))
 	for _, ending := range indexes {
-		require.True(t, migrator.HasIndex(name, name+ending), "index %s%s", name, ending)
+		require.True(t, hasIndex(t, db, name, name+ending), "index %s%s", name, ending)
 	}
 }
 
 // columns returns the types of the columns of a table.
 func columns(t *testing.T, db *gorm.DB, name string) map[string]string {
 	t.Helper()
+	found := map[string]string{}
+	if db.Name() == "mysql" { // see hasTable
+		var shown []struct{ Field, Type, Null string }
+		require.NoError(t, table.Plain(db).Raw("SHOW COLUMNS FROM "+name).Scan(&shown).Error)
+		for _, c := range shown {
+			found[c.Field] = c.Type + " null: " + c.Null
+		}
+		return found
+	}
 	types, err := table.Plain(db).Table(name).Migrator().ColumnTypes(name)
 	require.NoError(t, err)
-	found := map[string]string{}
 	for _, c := range types {
 		nullable, _ := c.Nullable()
 		found[c.Name()] = c.DatabaseTypeName() + map[bool]string{true: " null"}[nullable]
@@ -91,13 +119,13 @@ func transactionalSchema(t *testing.T, db *gorm.DB) bool {
 		require.NoError(t, tx.Exec("CREATE TABLE undone (id integer)").Error)
 		return errTest
 	}), errTest)
-	return !db.Migrator().HasTable("undone")
+	return !hasTable(db, "undone")
 }
 
 func checkMigrateInTransaction(t *testing.T, db *gorm.DB) {
 	p := outbox.Plugin{SkipMigrate: true}
 	require.NoError(t, db.Use(p))
-	require.False(t, db.Migrator().HasTable(outbox.DefaultTable), "SkipMigrate")
+	require.False(t, hasTable(db, outbox.DefaultTable), "SkipMigrate")
 	if !transactionalSchema(t, db) {
 		require.NoError(t, db.AutoMigrate(&shopOrder{}))
 		require.ErrorIs(t, db.Transaction(func(tx *gorm.DB) error {
@@ -113,7 +141,7 @@ func checkMigrateInTransaction(t *testing.T, db *gorm.DB) {
 		enqueueIn(t, tx, mail("undone"))
 		return errTest
 	}), errTest)
-	require.False(t, db.Migrator().HasTable(outbox.DefaultTable), "the migration is rolled back")
+	require.False(t, hasTable(db, outbox.DefaultTable), "the migration is rolled back")
 
 	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
 		require.NoError(t, p.Migrate(tx))
@@ -267,7 +295,7 @@ func checkOnlyOutbox(t *testing.T, db *gorm.DB) {
 	enqueue(t, db, mail("one"))
 	outboxtest.RequireEnqueued(t, db, outboxtest.Match{Plugin: only})
 	require.Equal(t, 1, once(t, db, configure(outboxtest.NewRecorder())).Sent)
-	require.False(t, db.Migrator().HasTable(outbox.DefaultTable))
+	require.False(t, hasTable(db, outbox.DefaultTable))
 
 	require.NoError(t, db.Use(outbox.Plugin{Table: "otros"}))
 	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {

@@ -1,7 +1,7 @@
 //go:build vitess
 
-// Package vitess tests the outbox on a keyspace with two shards. scripts/vitess.sh starts the server
-// and sets OUTBOX_VITESS to its address.
+// Package vitess tests the outbox on keyspaces with two shards and with one. scripts/vitess.sh starts
+// the server and sets OUTBOX_VITESS to its address.
 package vitess
 
 import (
