@@ -236,7 +236,7 @@ func checkRetentionPassesOver(t *testing.T, db *gorm.DB) {
 	all := ids(enqueue(t, db, mails(40)...))
 	change(t, db, ended(outbox.StatusSent, longAgo))
 	name := table.Locate(db, outbox.Plugin{}).Table
-	hold := "CREATE TABLE receipts (id bigint, FOREIGN KEY (id) REFERENCES " + name + " (id))"
+	hold := "CREATE TABLE receipts (id bigint PRIMARY KEY, FOREIGN KEY (id) REFERENCES " + name + " (id))"
 	if db.Name() == "sqlite" { // enforces foreign keys only if each connection asks for it
 		require.NoError(t, db.Exec("CREATE TABLE receipts (id bigint)").Error)
 		hold = "CREATE TRIGGER held BEFORE DELETE ON " + name +

@@ -116,7 +116,7 @@ func checkMigrateTwice(t *testing.T, db *gorm.DB) {
 func transactionalSchema(t *testing.T, db *gorm.DB) bool {
 	t.Helper()
 	require.ErrorIs(t, db.Transaction(func(tx *gorm.DB) error {
-		require.NoError(t, tx.Exec("CREATE TABLE undone (id integer)").Error)
+		require.NoError(t, tx.Exec("CREATE TABLE undone (id integer PRIMARY KEY)").Error)
 		return errTest
 	}), errTest)
 	return !hasTable(db, "undone")

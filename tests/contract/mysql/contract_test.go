@@ -15,6 +15,6 @@ func TestContractOnMySQL(t *testing.T) { rig.Contract(t, rig.MySQL, gorm.Config{
 
 func TestContractOnMySQLWithUnusualSettings(t *testing.T) {
 	rig.UnusualContract(t, func(t testing.TB) gorm.Dialector {
-		return rig.UnusualMySQL(t, rig.MySQLDSN(t))
+		return rig.UnusualMySQL(t, rig.MySQLDSN(t)+"&sql_require_primary_key=1")
 	})
 }

@@ -45,7 +45,10 @@ func UnusualMySQL(t testing.TB, dsn string) gorm.Dialector {
 	config, err := driver.ParseDSN(dsn)
 	require.NoError(t, err)
 	config.Loc = unusualZone(t)
-	config.Params = map[string]string{"time_zone": "'+09:00'"}
+	if config.Params == nil {
+		config.Params = map[string]string{}
+	}
+	config.Params["time_zone"] = "'+09:00'"
 	config.InterpolateParams = true
 	return mysql.Open(config.FormatDSN())
 }
