@@ -1,48 +1,76 @@
 package store
 
 import (
+	"database/sql"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"gorm.io/gorm"
 )
 
-// mysqlConverted shows the columns for keys that do not compare by their bytes.
-const mysqlConverted = `SHOW FULL COLUMNS FROM {table}
-WHERE Field IN ('idempotency_key', 'ordering_key') AND Collation NOT LIKE '%bin'`
+// mysqlKeyColumns shows the columns for keys, with their collations.
+const mysqlKeyColumns = `SHOW FULL COLUMNS FROM {table}
+WHERE Field IN ('idempotency_key', 'ordering_key')`
 
-// mysqlOthersConverted returns the tables with such columns. Unlike SHOW, it does not fail for a
-// table that is missing or on which the role has no privilege.
-const mysqlOthersConverted = `SELECT DISTINCT table_name FROM information_schema.columns
-WHERE table_schema = ? AND table_name IN ? AND column_name IN ? AND collation_name NOT LIKE '%bin'`
+// mysqlOtherCollations returns the collations in the other tables. Unlike SHOW, it does not fail
+// for a table that is missing or on which the role has no privilege.
+const mysqlOtherCollations = `SELECT DISTINCT table_name, collation_name
+FROM information_schema.columns
+WHERE table_schema = ? AND table_name IN ? AND column_name IN ? AND collation_name IS NOT NULL`
 
 const mysqlConvertBack = "ALTER TABLE %s CONVERT TO CHARACTER SET utf8mb4 " +
 	"COLLATE utf8mb4_0900_bin (on MariaDB, utf8mb4_nopad_bin)"
 
+// collations maps the names of tables to the collations of their columns.
+type collations map[string][]string
+
+// tablesWith returns the sorted names of the tables in which a collation matches.
+func (c collations) tablesWith(match func(collation string) bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c)), func(table string) bool {
+		return !slices.ContainsFunc(c[table], match)
+	})
+}
+
 // collationObstacles describes the tables that a script has converted to another collation.
 func (s *Store) collationObstacles(db *gorm.DB) ([]string, error) {
-	converted, err := show(db, s.names().Replace(mysqlConverted), "Field")
+	own, err := show(db, s.names().Replace(mysqlKeyColumns), "Collation")
 	if err != nil {
 		return nil, err
 	}
-	if len(converted) > 0 {
-		return []string{fmt.Sprintf("the table has lost its binary collation, so keys that differ "+
-			"only in case count as one; for it and the outbox's other tables, run: "+
-			mysqlConvertBack, s.options.Table)}, nil
-	}
-	others, err := s.othersConverted(db)
-	if err != nil || len(others) == 0 {
-		return nil, err
-	}
-	slices.Sort(others)
-	return []string{fmt.Sprintf("the collation of %s is not binary, so topics, tenants or "+
-		"message IDs that differ only in case count as one; for each such table, run: "+
-		mysqlConvertBack, strings.Join(others, ", "), others[0])}, nil
+	found, err := s.otherCollations(db)
+	found[s.options.Table] = slices.Collect(maps.Keys(own))
+	return describeCollations(found, s.options.Table), err
 }
 
-// othersConverted returns the converted tables other than that of the records.
-func (s *Store) othersConverted(db *gorm.DB) ([]string, error) {
+// describeCollations returns the most serious problem of the collations, if they have one. records
+// is the name of the table of the records.
+func describeCollations(found collations, records string) []string {
+	converted := found.tablesWith(func(c string) bool { return !strings.HasSuffix(c, "bin") })
+	if slices.Contains(converted, records) {
+		return []string{fmt.Sprintf("the table has lost its binary collation, so keys that differ "+
+			"only in case count as one; for it and the outbox's other tables, run: "+
+			mysqlConvertBack, records)}
+	}
+	if len(converted) > 0 {
+		return []string{fmt.Sprintf("the collation of %s is not binary, so topics, tenants or "+
+			"message IDs that differ only in case count as one; for each such table, run: "+
+			mysqlConvertBack, strings.Join(converted, ", "), converted[0])}
+	}
+	// The server cannot compare columns with different binary collations.
+	original := func(c string) bool { return c == "utf8mb4_0900_bin" || c == "utf8mb4_nopad_bin" }
+	converted = found.tablesWith(func(c string) bool { return !original(c) })
+	if len(converted) > 0 && len(found.tablesWith(original)) > 0 {
+		return []string{fmt.Sprintf("the collation of %s differs from that of the outbox's other "+
+			"tables, so delivery can stop with error 1267; for each such table, run: "+
+			mysqlConvertBack, strings.Join(converted, ", "), converted[0])}
+	}
+	return nil
+}
+
+// otherCollations returns the collations of the tables other than that of the records.
+func (s *Store) otherCollations(db *gorm.DB) (collations, error) {
 	var tables, columns []string
 	for _, t := range slices.DeleteFunc(s.tables(), table.hasRecords) {
 		_, name := split(t.name)
@@ -53,13 +81,16 @@ func (s *Store) othersConverted(db *gorm.DB) ([]string, error) {
 			}
 		}
 	}
-	schema, _ := s.split()
-	if schema == "" {
-		return collectTexts(db, mysqlOthersConverted, gorm.Expr("database()"), tables, columns)
+	var database any = gorm.Expr("database()")
+	prefix := ""
+	if schema, _ := s.split(); schema != "" {
+		database, prefix = schema, schema+"."
 	}
-	found, err := collectTexts(db, mysqlOthersConverted, schema, tables, columns)
-	for i, name := range found {
-		found[i] = schema + "." + name
-	}
-	return found, err
+	found := collations{}
+	return found, collect(db, func(rows *sql.Rows) error {
+		var table, collation string
+		err := rows.Scan(&table, &collation)
+		found[prefix+table] = append(found[prefix+table], collation)
+		return err
+	}, mysqlOtherCollations, database, tables, columns)
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // defect is a fault of the table that a migration cannot repair. Its kind is "id" if the table
-// generates no ids. Otherwise it is "INDEX" or "TRIGGER", and another table has one with a name
-// that the outbox needs, so that CREATE IF NOT EXISTS does nothing.
+// generates no ids. Otherwise a name that the outbox needs is taken, so that CREATE IF NOT EXISTS
+// does nothing: by an "INDEX" or a "TRIGGER" of another table, or by a "relation" such as a table.
 type defect struct{ kind, name, table string }
 
 // TableObstacles returns the part of Obstacles that is about faults of the tables which a migration
@@ -30,7 +30,7 @@ func (s *Store) tableObstacles(db *gorm.DB) ([]string, error) {
 	defer cancel()
 	db = dbconn.Session(ctx, db)
 	schema, table := s.split()
-	names := []string{s.guardName()}
+	var names []string
 	for _, i := range s.indexes() {
 		names = append(names, i.name)
 	}
@@ -38,7 +38,7 @@ func (s *Store) tableObstacles(db *gorm.DB) ([]string, error) {
 	case postgres:
 		return readDefects(db, postgresDefects, schema, table, names)
 	case sqlite:
-		return readDefects(db, sqliteDefects, table, names)
+		return readDefects(db, sqliteDefects, table, append(names, s.guardName()))
 	case mysql: // each table has its own index names, and AutoMigrate cannot create the outbox
 		found, err := s.collationObstacles(db)
 		return append(found, s.idObstacles(db)...), err
@@ -64,15 +64,20 @@ func readDefects(db *gorm.DB, query string, args ...any) ([]string, error) {
 func describeDefects(all []defect) (texts []string) {
 	var drops, tables []string
 	for _, d := range all {
-		if d.kind == "id" {
+		switch d.kind {
+		case "id":
 			texts = append(texts, "the table generates no ids, as when AutoMigrate has created "+
 				"it, so Enqueue fails; drop it if it is empty, and migrate the outbox before any "+
 				"AutoMigrate that reaches outbox.Record")
-			continue
-		}
-		drops = append(drops, "DROP "+d.kind+" "+d.name)
-		if !slices.Contains(tables, d.table) {
-			tables = append(tables, d.table)
+		case "relation":
+			texts = append(texts, "the table lacks the index "+d.name+", because a table, view or "+
+				"sequence has that name, so Enqueue with a key can fail and queries can be slow; "+
+				"rename it, and migrate again")
+		default:
+			drops = append(drops, "DROP "+d.kind+" "+d.name)
+			if !slices.Contains(tables, d.table) {
+				tables = append(tables, d.table)
+			}
 		}
 	}
 	if drops != nil {

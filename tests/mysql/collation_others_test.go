@@ -61,3 +61,38 @@ func TestTheCollationIsCheckedBesideLockedAndMissingTables(t *testing.T) {
 		require.Contains(t, logged.String(), "of outbox_processed is not binary")
 	})
 }
+
+func TestTablesWithDifferentBinaryCollationsAreReported(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		db := open(t, database(t), nil)
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		start := func() string {
+			var logged strings.Builder
+			_, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+				Transports: rig.Only(rig.Accept), Logger: slog.New(slog.NewTextHandler(&logged, nil)),
+			})
+			require.NoError(t, err)
+			return logged.String()
+		}
+		convert := func(suffixes ...string) {
+			for _, suffix := range suffixes {
+				rig.Exec(t, db, "ALTER TABLE outbox"+suffix+" CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin")
+			}
+		}
+		for _, suffix := range []string{"", "_lanes"} {
+			convert(suffix)
+			logged := start()
+			require.Equal(t, 1, strings.Count(logged, "WARN"), logged)
+			require.Contains(t, logged, "of outbox"+suffix+" differs")
+			require.ErrorContains(t, db.Exec("SELECT 1 FROM outbox JOIN outbox_lanes USING (topic)").Error, "1267")
+			remedy := regexp.MustCompile(`run: (.* )(\w+) \(on MariaDB, (\w+)\)`).FindStringSubmatch(logged)
+			if isMariaDB(t, db) {
+				remedy[2] = remedy[3]
+			}
+			rig.Exec(t, db, remedy[1]+remedy[2])
+			require.Empty(t, start())
+		}
+		convert("", "_processed", "_lanes", "_minutes", "_operations", "_workers", "_handlers")
+		require.Empty(t, start(), "tables that were all converted work together")
+	})
+}

@@ -51,6 +51,25 @@ func TestARenamedOutboxThatKeepsTheIndexNamesIsReported(t *testing.T) {
 	})
 }
 
+func TestATableWithTheNameOfAnIndexIsReported(t *testing.T) {
+	for kind, definition := range map[string]string{
+		"TABLE": "(id bigint)", "VIEW": "AS SELECT 1", "SEQUENCE": "",
+	} {
+		t.Run(kind, func(t *testing.T) {
+			db := rig.NewPostgres(t, gorm.Config{})
+			rig.Exec(t, db, "CREATE TABLE outbox_sound (id bigint)") // a constraint can share its name
+			rig.Exec(t, db, "DROP INDEX outbox_dead")
+			rig.Exec(t, db, "CREATE "+kind+" outbox_dead "+definition)
+			for _, logged := range startUp(t, db) {
+				require.Equal(t, 1, strings.Count(logged, "lacks the index outbox_dead,"), logged)
+				require.NotContains(t, logged, "DROP", "the table may have data")
+			}
+			rig.Exec(t, db, "ALTER "+kind+" outbox_dead RENAME TO dead_letters")
+			requireRepaired(t, db)
+		})
+	}
+}
+
 func TestAnOutboxInAnotherSchemaTakesNoIndexNames(t *testing.T) {
 	db := rig.NewPostgres(t, gorm.Config{})
 	rig.Exec(t, db, "CREATE SCHEMA archive")

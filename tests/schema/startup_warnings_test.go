@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"log/slog"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
@@ -101,4 +102,13 @@ func TestProcessor_AdvisesDroppingWhatAnInterruptedReindexLeft(t *testing.T) {
 	require.Contains(t, warnings(t, r.DB), repair)
 	r.Exec(repair)
 	require.Empty(t, warnings(t, r.DB))
+}
+
+func TestProcessor_WarnsOfASequenceWithACache(t *testing.T) {
+	db := rig.NewPostgres(t, gorm.Config{})
+	rig.Exec(t, db, "ALTER SEQUENCE outbox_id_seq CACHE 20")
+	const repair = "ALTER SEQUENCE outbox_id_seq CACHE 1"
+	require.Equal(t, 1, strings.Count(warnings(t, db), "out of order; run: "+repair))
+	rig.Exec(t, db, repair)
+	require.Empty(t, warnings(t, db))
 }

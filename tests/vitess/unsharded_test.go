@@ -3,6 +3,7 @@
 package vitess
 
 import (
+	"context"
 	"log"
 	"os"
 	"slices"
@@ -133,7 +134,7 @@ type invoice struct {
 	Paid bool
 }
 
-func (*invoice) OutboxMessages(*gorm.DB, outbox.Change) ([]outbox.Message, error) {
+func (*invoice) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
 	return []outbox.Message{rig.Mail("invoice")}, nil
 }
 
