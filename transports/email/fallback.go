@@ -5,12 +5,16 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/email/internal/hint"
 )
 
 // Fallback returns a sender that fails over between two providers. It sends through first, and
 // switches to second only if first definitely did not accept the email because of a provider or
 // account problem: an outage, a failed login or an exhausted quota. It does not switch for a
 // rejected or deferred recipient, or for a rate limit that ends within ten seconds.
+//
+// If first is a sender of package smtp, it gets at most half of the attempt's time to connect, be
+// greeted and log in, so that a silent server leaves time for second. The upload is not limited.
 //
 // If the outcome is unknown, for example because the response was lost or Resend returned a 5xx
 // status, first may have accepted the email. This attempt and all later ones then use only first,
@@ -26,8 +30,11 @@ func Fallback(first, second Sender) Sender {
 		return nil
 	}
 	return SenderFunc(func(ctx context.Context, e Email) (string, error) {
-		id, err := first.Send(ctx, e)
-		if !e.UnknownSince.IsZero() || !providerFailed(err) || brief(err) || ctx.Err() != nil {
+		if !e.UnknownSince.IsZero() {
+			return first.Send(ctx, e)
+		}
+		id, err := first.Send(hint.WithFallback(ctx), e)
+		if !providerFailed(err) || brief(err) || ctx.Err() != nil {
 			return id, err
 		}
 		id, otherErr := second.Send(ctx, e)

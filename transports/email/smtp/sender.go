@@ -5,10 +5,12 @@ import (
 	"context"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/email"
+	"github.com/gorm-outbox/outbox/transports/email/internal/hint"
 )
 
 // patience limits the duration of Send, for a context without a deadline.
@@ -19,6 +21,7 @@ type Sender struct {
 	cfg       Config
 	pool      *pool
 	deferrals deferrals
+	silent    atomic.Bool // the last conversation was not ready in time for a fallback
 }
 
 var _ email.Sender = (*Sender)(nil)
@@ -70,17 +73,27 @@ func (s *Sender) Close() error {
 func (s *Sender) deliver(
 	ctx context.Context, e email.Email, mime []byte,
 ) (receipt string, err error) {
+	c := &conversation{Config: s.cfg, to: e.To.Address, deferrals: &s.deferrals}
+	fallback := hint.HasFallback(ctx)
+	if fallback {
+		end, _ := ctx.Deadline() // Send has set one
+		c.readyBy = time.Now().Add(time.Until(end) / 2)
+	}
 	if !s.pool.enter(ctx) {
+		// The e-mails that have waited behind a silent server must reach the fallback too.
+		if fallback && s.silent.Load() {
+			return "", &policy.Failure{Category: policy.CategoryTimeout, Code: "timeout"}
+		}
 		f := policy.Failure{Category: policy.CategoryTimeout, Code: "no_connection_free"}
 		f.Unattempted = true // nothing was sent to the server
 		return "", &f
 	}
-	c := &conversation{Config: s.cfg, to: e.To.Address, deferrals: &s.deferrals}
 	defer func() { s.pool.leave(c.crowded, time.Now()) }()
 	if s.pool.isClosed() {
 		return "", &policy.Failure{Category: policy.CategoryNetwork, Code: "closed"}
 	}
 	err = s.converse(ctx, c, e, mime)
+	s.silent.Store(c.late())
 	return c.receipt, err
 }
 

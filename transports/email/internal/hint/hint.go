@@ -1,0 +1,15 @@
+// Package hint passes what package email knows about a call to the senders in this repository. It
+// uses the context, so that a hint also passes through an application's own Sender around them.
+package hint
+
+import "context"
+
+type fallbackKey struct{}
+
+// WithFallback notes that another sender takes over if this call fails in time.
+func WithFallback(ctx context.Context) context.Context {
+	return context.WithValue(ctx, fallbackKey{}, true)
+}
+
+// HasFallback reports whether ctx comes from WithFallback.
+func HasFallback(ctx context.Context) bool { return ctx.Value(fallbackKey{}) != nil }
