@@ -63,7 +63,7 @@ func (r reply) accountLimit() time.Duration {
 		return 0 // 454 means that TLS is not available
 	case slices.Contains([]string{"5.4.5", "5.1.90", "5.7.232", "5.7.233"}, r.status):
 		return quotaWait // the daily limit of Gmail and the limits of Exchange Online
-	case slices.Contains(noMailbox, r.status) && r.at == stageRecipient:
+	case slices.Contains(noMailbox, r.status) && r.at == stageRecipient, r.malformedRecipient():
 		return 0 // the text may quote the name of the mailbox or its domain
 	// x.2.x is about the recipient's mailbox.
 	case limitText.MatchString(r.text) && !strings.HasPrefix(r.status, "5.2."):
