@@ -63,6 +63,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/mail"
 	"net/netip"
@@ -103,7 +104,8 @@ const (
 
 // Config configures a [Sender]. Only Host is required.
 type Config struct {
-	// Host is the name of the server, as in its certificate.
+	// Host is the name of the server, as in its certificate. If it contains a port and Dial is nil,
+	// New logs a warning to [log/slog.Default].
 	Host string
 	// Port is 1 to 65535. Zero means the port of the TLS mode: 587, 465 or 25.
 	Port int
@@ -186,9 +188,14 @@ const (
 // after five minutes. An unreachable server and a lost connection are transient. The outcome is
 // unknown only if the connection is lost after the whole email was written.
 func New(cfg Config) (*Sender, error) {
+	ownDial := cfg.Dial != nil // it may ignore the address
 	cfg = cfg.withDefaults()
 	if err := cfg.problems(); err != nil {
 		return nil, fmt.Errorf("%w: smtp: %w", outbox.ErrInvalid, err)
+	}
+	if _, _, err := net.SplitHostPort(cfg.Host); err == nil && !ownDial {
+		slog.Warn("outbox: smtp.Config.Host contains a port, so every connection will fail; "+
+			"move the port to Config.Port", "host", cfg.Host)
 	}
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if cfg.TLSConfig != nil {
