@@ -146,9 +146,10 @@ func TestRedirects(t *testing.T) {
 		cfg := e.config()
 		cfg.Ports = append(cfg.Ports, inner.port())
 		f := failure(t, send(t, newTransport(t, cfg), e.URL))
-		require.Equal(
-			t, policy.Failure{Category: policy.CategoryRejected, Code: "redirect", Class: policy.Transient}, f,
-		)
+		require.Equal(t, policy.Failure{
+			Category: policy.CategoryRejected, Code: "redirect", Class: policy.Transient,
+			OutcomeUnknown: status == 302 || status == 303,
+		}, f)
 		require.Len(t, e.received(), 1)
 	}
 	require.Empty(t, inner.received())

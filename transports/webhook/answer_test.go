@@ -37,7 +37,7 @@ func TestAnswers(t *testing.T) {
 	type want = policy.Failure
 	for status, f := range map[int]want{
 		300: {Category: "rejected", Code: "redirect", Class: T, RetryAfter: wait, RetryAlone: true},
-		302: {Category: "rejected", Code: "redirect", Class: T, RetryAfter: wait, RetryAlone: true},
+		302: {Category: "rejected", Code: "redirect", Class: T, RetryAfter: wait, RetryAlone: true, OutcomeUnknown: true},
 		308: {Category: "rejected", Code: "redirect", Class: T, RetryAfter: wait, RetryAlone: true},
 		400: {Category: "rejected", Code: "400", Class: T, RetryAfter: wait, RetryAlone: true},
 		401: {Category: "rejected", Code: "401", Class: T, RetryAfter: wait, RetryAlone: true},
