@@ -32,7 +32,8 @@ type Attachment struct {
 	// set.
 	Content []byte
 	// ContentType is the media type, such as application/pdf. If empty, it is the type that Open
-	// returns, then the type for Name's extension, then application/octet-stream.
+	// returns, then the type for Name's extension, then application/octet-stream. Resend
+	// derives a type from Name in place of that last one.
 	//
 	// For mail clients to treat a calendar file as an invitation, set it to "text/calendar;
 	// method=REQUEST". The method is not derived from the content.
@@ -81,7 +82,7 @@ func Files(files fs.FS) Open {
 	}
 }
 
-// attach loads the attachments of a message.
+// attach loads the attachments of a message. A file whose type is unknown has no ContentType yet.
 func (t *transport) attach(ctx context.Context, m Message) ([]File, error) {
 	var files []File
 	left, ids := t.maxAttachments, map[string]bool{}
@@ -116,8 +117,14 @@ func (t *transport) file(ctx context.Context, a Attachment, left int64) (File, e
 	if file.ContentType == "" {
 		file.ContentType = opened
 	}
+	if file.ContentType == "" {
+		file.ContentType = mediaTypes[strings.ToLower(path.Ext(file.Name))]
+	}
+	if file.ContentType == "" {
+		return file, nil
+	}
 	var ok bool
-	if file.ContentType, ok = mediaType(file.ContentType, file.Name); !ok {
+	if file.ContentType, ok = mediaType(file.ContentType); !ok {
 		return File{}, badContent("content_type", nil)
 	}
 	return file, nil
@@ -193,15 +200,9 @@ var mediaTypes = map[string]string{
 	".xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
 }
 
-// mediaType validates the given media type, or derives one from the file name. It refuses multipart
-// and message types, which cannot be encoded like files.
-func mediaType(given, name string) (string, bool) {
-	if given == "" {
-		given = mediaTypes[strings.ToLower(path.Ext(name))]
-	}
-	if given == "" {
-		given = "application/octet-stream"
-	}
+// mediaType validates a media type. It refuses multipart and message types, which cannot be encoded
+// like files.
+func mediaType(given string) (string, bool) {
 	kind, parameters, err := mime.ParseMediaType(given)
 	composite := strings.HasPrefix(kind, "multipart/") || strings.HasPrefix(kind, "message/")
 	clean := mime.FormatMediaType(kind, parameters)

@@ -44,6 +44,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/email/internal/hint"
 	"github.com/gorm-outbox/outbox/transports/internal/provider"
 )
 
@@ -161,6 +162,12 @@ func (t *transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	}
 	if e.Files, err = t.attach(ctx, m); err != nil {
 		return "", err
+	}
+	for i, file := range e.Files {
+		if file.ContentType == "" {
+			e.Files[i].ContentType = "application/octet-stream"
+			ctx = hint.WithUntyped(ctx, file.Name)
+		}
 	}
 	return t.sender.Send(ctx, e)
 }

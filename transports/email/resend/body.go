@@ -1,12 +1,15 @@
 package resend
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"net/mail"
+	"slices"
 	"strings"
 
 	"github.com/gorm-outbox/outbox/transports/email"
+	"github.com/gorm-outbox/outbox/transports/email/internal/hint"
 )
 
 // body is the body of a request. The order of its fields and headers is fixed, so that a message
@@ -29,7 +32,7 @@ type body struct {
 type attachment struct {
 	Filename    string `json:"filename"`
 	Content     []byte `json:"content"`
-	ContentType string `json:"content_type"`
+	ContentType string `json:"content_type,omitempty"`
 	ContentID   string `json:"content_id,omitempty"`
 }
 
@@ -39,6 +42,18 @@ func encodedSize(files []email.File) (size int) {
 		size += base64.StdEncoding.EncodedLen(len(f.Content))
 	}
 	return size
+}
+
+// withoutDefaultTypes returns a copy of files without the media types that are only a default.
+// Resend then derives them from the names. It may drop an e-mail whose type contradicts the name.
+func withoutDefaultTypes(ctx context.Context, files []email.File) (_ []email.File, changed bool) {
+	files = slices.Clone(files)
+	for i, f := range files {
+		if f.ContentType == "application/octet-stream" && hint.Untyped(ctx, f.Name) {
+			files[i].ContentType, changed = "", true
+		}
+	}
+	return files, changed
 }
 
 type tag struct {

@@ -117,7 +117,7 @@ type sender struct {
 	client *http.Client
 }
 
-// Send makes one request.
+// Send sends one e-mail.
 func (s *sender) Send(ctx context.Context, e email.Email) (string, error) {
 	if err := usable(e); err != nil {
 		return "", err
@@ -125,6 +125,19 @@ func (s *sender) Send(ctx context.Context, e email.Email) (string, error) {
 	if encodedSize(e.Files) > MaxAttachments {
 		return "", &policy.Failure{Category: policy.CategoryPayload, Code: "attachment_too_large"}
 	}
+	files, changed := withoutDefaultTypes(ctx, e.Files)
+	untyped := e
+	untyped.Files = files
+	id, err := s.send(ctx, untyped)
+	// Resend refuses another body under the same key, and release 0.7 sent the default types. The
+	// body of its attempt returns the ID and sends nothing.
+	if changed && err != nil && policy.FailureOf(err).Code == "invalid_idempotent_request" {
+		return s.send(ctx, e)
+	}
+	return id, err
+}
+
+func (s *sender) send(ctx context.Context, e email.Email) (string, error) {
 	body, err := encode(e)
 	if err != nil {
 		return "", unsendable("encode")

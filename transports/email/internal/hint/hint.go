@@ -13,3 +13,14 @@ func WithFallback(ctx context.Context) context.Context {
 
 // HasFallback reports whether ctx comes from WithFallback.
 func HasFallback(ctx context.Context) bool { return ctx.Value(fallbackKey{}) != nil }
+
+type untypedKey struct{ name string }
+
+// WithUntyped notes that nobody knows the media type of the attachment with this name, so that its
+// application/octet-stream is only a default.
+func WithUntyped(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, untypedKey{name}, true)
+}
+
+// Untyped reports whether WithUntyped has noted the attachment with this name.
+func Untyped(ctx context.Context, name string) bool { return ctx.Value(untypedKey{name}) != nil }
