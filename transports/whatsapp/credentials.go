@@ -16,6 +16,10 @@ type Credentials struct {
 	// Token is the API key of the project for Kapso, or an access token for Meta. It has at
 	// most 4096 characters of visible ASCII.
 	Token string
+	// MessagingAccountID is the ID of the Messaging account that Meta bills, and is sent as
+	// messaging_account_id. It is needed only if Token has access to several accounts of the
+	// number. It is empty, or has the same form as PhoneNumberID.
+	MessagingAccountID string
 }
 
 const redacted = "whatsapp.Credentials(redacted)"
@@ -50,6 +54,11 @@ func (c Credentials) Validate() error {
 	if !phoneNumberID.MatchString(c.PhoneNumberID) {
 		problems = append(
 			problems, "PhoneNumberID is not 1 to 64 letters, digits, hyphens and underscores",
+		)
+	}
+	if c.MessagingAccountID != "" && !phoneNumberID.MatchString(c.MessagingAccountID) {
+		problems = append(
+			problems, "MessagingAccountID is not 1 to 64 letters, digits, hyphens and underscores",
 		)
 	}
 	if !visible.MatchString(c.Token) || len(c.Token) > maxToken {
