@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -21,7 +22,8 @@ const (
 	maxSessions = 1024
 )
 
-// errTLS is the error for a failed handshake. It hides the cause, which contains the host name.
+// errTLS is the error for a failed handshake. The cause contains the host name, so only
+// Config.IncludeResponse passes it on.
 var errTLS = errors.New("webhook: TLS handshake")
 
 // errUnreachable is the error if a name has blocked addresses and others that do not respond.
@@ -119,7 +121,7 @@ func (d *dialer) secure(ctx context.Context, network, address string) (net.Conn,
 	secured := tls.Client(raw, config)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
-		return nil, errTLS
+		return nil, fmt.Errorf("%w: %v", errTLS, err)
 	}
 	return newConn(secured), nil
 }

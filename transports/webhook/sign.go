@@ -25,35 +25,38 @@ const (
 )
 
 // sign sets the headers of Standard Webhooks: the message id, the time of the attempt and a
-// signature for each secret. Without Config.Secrets, the request is not signed.
-func (t *Transport) sign(ctx context.Context, h http.Header, d outbox.Delivery, body []byte) error {
+// signature for each secret, and returns the secrets. Without Config.Secrets, the request is not
+// signed.
+func (t *Transport) sign(
+	ctx context.Context, h http.Header, d outbox.Delivery, body []byte,
+) ([]string, error) {
 	// A dot separates the id from the time in the signed text.
 	if d.MessageID == "" || !printable(d.MessageID) || strings.ContainsAny(d.MessageID, " .") {
-		return refused("bad_message_id")
+		return nil, refused("bad_message_id")
 	}
 	h.Set("webhook-id", d.MessageID)
 	if t.cfg.Secrets == nil {
-		return nil
+		return nil, nil
 	}
 	secrets, err := lookUp(ctx, d, "Secrets", t.cfg.Secrets)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if len(secrets) == 0 {
-		return &policy.Failure{Category: policy.CategoryCredentials, Code: "no_secret"}
+		return nil, &policy.Failure{Category: policy.CategoryCredentials, Code: "no_secret"}
 	}
 	timestamp := strconv.FormatInt(time.Now().Unix(), 10)
 	signatures := make([]string, len(secrets))
 	for i, secret := range secrets {
 		signature, ok := signWith(secret, d.MessageID+"."+timestamp+"."+string(body))
 		if !ok {
-			return &policy.Failure{Category: policy.CategoryCredentials, Code: "bad_secret"}
+			return nil, &policy.Failure{Category: policy.CategoryCredentials, Code: "bad_secret"}
 		}
 		signatures[i] = signature
 	}
 	h.Set("webhook-timestamp", timestamp)
 	h.Set("webhook-signature", strings.Join(signatures, " "))
-	return nil
+	return secrets, nil
 }
 
 // signWith returns the signature of a text, or false if the secret is not valid.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/excerpt"
 	"github.com/gorm-outbox/outbox/transports/internal/provider"
 	"github.com/gorm-outbox/outbox/transports/internal/retryafter"
 )
@@ -20,6 +21,7 @@ import (
 // attempt records whether a request got a connection.
 type attempt struct {
 	connected atomic.Bool
+	secrets   []string // what a response must not reveal; nil without Config.IncludeResponse
 }
 
 // traced returns a context that records the connection. Without a connection, nothing was sent.
@@ -45,6 +47,9 @@ func (a *attempt) failure(ctx context.Context, err error) error {
 		f.Category, f.Code = policy.CategoryNetwork, "connection_lost"
 	default:
 		f.Category, f.Code = policy.CategoryNetwork, "connect"
+	}
+	if a.secrets != nil {
+		f.Err = excerpt.TLS(err, a.secrets...)
 	}
 	return f
 }
@@ -74,7 +79,11 @@ func (a *attempt) answer(ctx context.Context, response *http.Response, accepted 
 		said.Name = "invalid_api_key"
 	}
 	wait := retryafter.Wait(response.StatusCode, response.Header, time.Now(), maxRetryAfter)
-	return refusal(response.StatusCode, said.Name, wait)
+	f := refusal(response.StatusCode, said.Name, wait)
+	if a.secrets != nil {
+		f.Err = excerpt.HTTP(response.StatusCode, text, a.secrets...)
+	}
+	return f
 }
 
 // keyText matches the message for a malformed API key, which has the name validation_error, like

@@ -73,7 +73,7 @@ var named = map[string]policy.Failure{
 var plainName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,63}$`)
 
 // refusal returns the failure for a response whose status is not 2xx.
-func refusal(status int, name string, retryAfter time.Duration) error {
+func refusal(status int, name string, retryAfter time.Duration) *policy.Failure {
 	f, known := named[name]
 	if !known {
 		f = byStatus(status)

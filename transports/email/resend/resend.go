@@ -38,6 +38,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/email"
+	"github.com/gorm-outbox/outbox/transports/internal/excerpt"
 	"github.com/gorm-outbox/outbox/transports/internal/provider"
 )
 
@@ -69,6 +70,12 @@ type Config struct {
 	// Client makes the requests. New uses a copy that follows no redirects. Nil means a client with
 	// its own connections and a timeout of one minute.
 	Client *http.Client
+	// IncludeResponse puts the start of an error response, or the TLS error, into the Err of a
+	// [policy.Failure], as plain text of up to 400 characters without the URL or the API key. It is
+	// off by default, because responses quote addresses and content. The text reaches no log or
+	// span, but every viewer of the dashboard or the command sees what
+	// [outbox.ProcessorConfig].ErrorText stores.
+	IncludeResponse bool
 }
 
 // New returns a sender. If cfg is invalid, it returns an [outbox.ErrInvalid] that lists every
@@ -103,7 +110,7 @@ func New(cfg Config) (email.Sender, error) {
 	}
 	return &sender{
 		key: cfg.APIKey, url: strings.TrimRight(cfg.BaseURL, "/") + "/emails",
-		client: provider.Client(cfg.Client),
+		client: provider.Client(cfg.Client), includeResponse: cfg.IncludeResponse,
 	}, nil
 }
 
@@ -115,6 +122,8 @@ type sender struct {
 	key    string
 	url    string
 	client *http.Client
+
+	includeResponse bool
 }
 
 // Send sends one e-mail.
@@ -169,6 +178,9 @@ func (s *sender) post(ctx context.Context, url, key string, body []byte, said an
 	)
 	if err != nil {
 		return unsendable("request")
+	}
+	if s.includeResponse {
+		a.secrets = append(excerpt.URL(request.URL), s.key)
 	}
 	// Without GetBody, net/http reports a broken connection as an error. With GetBody and an
 	// Idempotency-Key it would silently repeat the request, and one attempt would be two.

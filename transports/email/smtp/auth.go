@@ -52,6 +52,17 @@ func (c Config) auth(m Mechanism) gomail.Auth {
 	}
 }
 
+// secrets returns the credentials, and the forms in which PLAIN and XOAUTH2 send them.
+func (c Config) secrets() []string {
+	if c.Username == "" {
+		return nil
+	}
+	return []string{
+		c.Username, c.Password, "\x00" + c.Username + "\x00" + c.Password,
+		"user=" + c.Username + "\x01auth=Bearer " + c.Password + "\x01\x01",
+	}
+}
+
 // maxRounds is the maximum number of hash iterations that a server may ask for. They take about a
 // tenth of a second, which no context can interrupt.
 const maxRounds = 200_000
