@@ -16,20 +16,20 @@ concurrency: release
 # Nothing leaves the runner before the last two steps. tests/install runs every step.
 jobs:
   release:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     environment: release # holds RELEASE_KEY, if main is protected
     env:
       VERSION: ${{ inputs.version }}
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the earlier tags
           # Unlike the workflow's token, a deploy key can bypass a ruleset. Without the secret, git
           # uses the token.
           ssh-key: ${{ secrets.RELEASE_KEY }}
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache-dependency-path: "**/go.sum"
