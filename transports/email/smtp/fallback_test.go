@@ -28,6 +28,9 @@ func piped(t *testing.T, cfg smtp.Config, handle func(script)) *smtp.Sender {
 			return nil, ctx.Err()
 		}
 		client, server := net.Pipe()
+		if cfg.MaxMails == 1 { // as a tunnel does that runs for the context of its Dial
+			context.AfterFunc(ctx, func() { _ = client.Close() })
+		}
 		go func() {
 			defer server.Close()
 			handle(script{server, bufio.NewReader(server)})
@@ -151,7 +154,7 @@ func TestASlowServerKeepsTheWholeAttempt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var second spare
-				var sender email.Sender = piped(t, smtp.Config{}, func(s script) {
+				var sender email.Sender = piped(t, smtp.Config{MaxMails: 1}, func(s script) {
 					time.Sleep(c.greeting)
 					if s.upTo(end) {
 						time.Sleep(c.upload)
