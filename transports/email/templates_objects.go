@@ -12,7 +12,7 @@ import (
 // in "Hello map[String:Ana Valid:true]". The email is sent all the same.
 func (s *templateSet) warnOfObjects(d templateData, t executor, output string) {
 	// The bracket is percent-encoded in a link.
-	suspect := strings.Contains(output, "map[") || strings.Contains(output, "map%5")
+	suspect := followsMap(output, "[") || followsMap(output, "%5")
 	if !suspect || s.printedObject.Load() {
 		return
 	}
@@ -22,6 +22,18 @@ func (s *templateSet) warnOfObjects(d templateData, t executor, output string) {
 	if strings.Contains(trial.String(), objectTag) && !s.printedObject.Swap(true) {
 		slog.Warn("outbox: email template prints a whole object as map[...]; print one of its "+
 			"fields, such as .name.String for an sql.NullString", "file", t.Name())
+	}
+}
+
+// followsMap reports whether output contains "map" and then bracket. Every email pays for this
+// search, so it looks for the bracket, which is much rarer than the letter m.
+func followsMap(output, bracket string) bool {
+	for {
+		before, after, found := strings.Cut(output, bracket)
+		if !found || strings.HasSuffix(before, "map") {
+			return found
+		}
+		output = after
 	}
 }
 
