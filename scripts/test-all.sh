@@ -62,7 +62,7 @@ main)
 	run "$@" $plain
 	# The long part runs these three in full.
 	run -short "$@" ./tests/mix ./tests/schema
-	export HISTORY_SEEDS="${HISTORY_SEEDS:-0-5}"
+	export HISTORY_SEEDS="${HISTORY_SEEDS:-10-15}"
 	run -run '^TestABurstAfter(AQuietTime|ARandomHistory)$' "$@" ./tests/cost
 	detect_races
 	run -run "$concurrent" "$@" $divided

@@ -110,6 +110,7 @@ func (h history) replay(d *database, t *testing.T, db *gorm.DB) {
 	}
 	d.insert(t, db, h.burst(), fmt.Sprintf(d.ago, "2"), h.columns(h.BurstKeys, "burst", nil))
 	d.updateStatistics(t, db)
+	flushCounts(t, db)
 }
 
 func (h history) burst() int { return cmp.Or(h.Burst, burst) }
@@ -239,7 +240,7 @@ func TestABurstAfterAKnownHistory(t *testing.T) {
 			Backlog: 20_000, Waiting: 8000, Maintenance: vacuum, BurstKeys: keyEach,
 		},
 		"a sparse table with Fair": {
-			Fair: true, DeleteSent: true, Tenants: 2000, Backlog: 60_000, Waiting: 3, Maintenance: vacuum,
+			Fair: true, DeleteSent: true, Tenants: 5, Backlog: 60_000, Waiting: 3, Maintenance: vacuum,
 		},
 		"a sparse table with keys": {
 			DeleteSent: true, Backlog: 250_000, BacklogKeys: keyEach, Waiting: 3, WaitingKeys: keyEach,

@@ -75,6 +75,15 @@ func (d *database) addPast(t *testing.T, db *gorm.DB, when analyzed, deleteSent 
 		rig.Exec(t, db, d.analyze)
 	}
 	d.stale = when != justNow
+	flushCounts(t, db)
+}
+
+// flushCounts makes a connection report the rows that it has read. An idle one does so ten seconds
+// later, and they would count for whichever call is running on another connection by then.
+func flushCounts(t *testing.T, db *gorm.DB) {
+	if db.Name() == "postgres" {
+		rig.Exec(t, db, "SELECT pg_stat_force_next_flush()")
+	}
 }
 
 // compareWithFresh checks that the calls of a layout read little more with stale statistics than
