@@ -1,0 +1,109 @@
+package store
+
+import (
+	"maps"
+	"time"
+
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+func init() { maps.Copy(calls, adminCalls) }
+
+// adminCalls are the calls of TestWire for maintenance and for the operators' API.
+var adminCalls = map[string]func(c client){
+	"Beat": func(c client) {
+		c.expect(changes(`UPDATE`, 0))
+		c.ok(c.Beat(c.db, Heartbeat{
+			Owner: "owner", Topics: []string{"email"}, Version: "version", Mode: ModeRunning,
+			Valid: time.Minute, First: true,
+		}))
+	},
+	"AddMinutes": func(c client) {
+		c.expect(changes(`UPDATE`, 0))
+		c.ok(c.AddMinutes(c.ctx, []MinuteStats{{Topic: "email", Sent: 2, Failed: 3}}))
+		c.ok(c.SinceLastSent(c.ctx, "email"))
+	},
+	"dead letters": func(c client) {
+		c.ok(c.RegisterHandlers(c.db, []string{"email"}, noon))
+		c.expect(deadMark)
+		walk := c.WalkDeaths(Positions{"email": noon.Add(-time.Hour)}, noon)
+		c.ok(c.NextDeaths(c.db, walk))
+		c.ok(c.NextDeaths(c.db, walk))
+		c.ok(c.MarkHandled(c.db, 7))
+		c.ok(c.PostponeHandler(c.db, 7, time.Minute))
+		c.ok(c.AdvanceHandlers(c.db, []string{"email"}, noon))
+	},
+	"DeleteOld": func(c client) {
+		c.expect(idEnds, returns(`RETURNING tenant_id, granted`, values{"", 1, 0}),
+			returns(`SELECT granted, tokens`, values{1, 0}), oldChunk,
+			returns(`WITH chunk`, values{0, 0, 0, 0}),
+			returns(`^SELECT .id. FROM.*id <= `, values{4}), returns(`^SELECT .id. FROM.*LOCKED`, values{4}))
+		r := Retention{Sent: time.Hour, Dead: 2 * time.Hour, Topics: []string{"email"}}
+		sweep, err := c.SweepFromOldest(c.db, r)
+		c.ok(err)
+		c.ok(c.DeleteOld(c.db, r, &sweep))
+	},
+
+	"Stats": func(c client) {
+		c.expect(returns(topicNames, values{"email"}), returns(topicNames, values{"webhook"}),
+			returns(`FROM counted`, values{5, 5, 1, 5, 4, 0, 0, 0, 0, 0, 0}))
+		c.ok(c.Stats(c.db, 5, true))
+	},
+	"Minutes":    func(c client) { c.ok(c.Minutes(c.db, time.Hour)) },
+	"TopTenants": func(c client) { c.ok(c.TopTenants(c.db, "email", 3)) },
+	"Services":   func(c client) { c.ok(c.Services(c.db, []string{"email"})) },
+	"Leases": func(c client) {
+		c.ok(c.Leases(c.db))
+		c.ok(c.ReleaseLeases(c.db, "owner"))
+	},
+	"Failures": func(c client) {
+		c.expect(deadMark)
+		c.ok(c.Failures(c.db, withStatus(policy.StatusFailed), 3))
+		c.ok(c.Failing(c.db, Filter{Topic: "email", AnyTenant: true, OrderingKey: "order"}, 3))
+	},
+	"List": func(c client) {
+		after := Position{ID: 7, Topic: "topic", DueAt: noon, DeadAt: noon.Add(time.Hour)}
+		for _, status := range []policy.Status{policy.StatusPending, policy.StatusFailed, policy.StatusSent} {
+			c.ok(List[wireRecord](c.Store, c.db, withStatus(status), after, 3, true, 0))
+		}
+		c.ok(c.Count(c.db, withStatus(policy.StatusSent), 3))
+		c.ok(c.InFront(c.db, "email", "order", 7))
+	},
+	"Search": func(c client) {
+		c.expect(idEnds)
+		f := Filter{AnyTenant: true, Named: "name", NamedMessage: "message", NamedRecipient: true}
+		c.ok(Search[wireRecord](c.Store, c.db, f, 0, 3, false, time.Second))
+	},
+	"Purge": func(c client) {
+		c.expect(oldChunk)
+		c.ok(c.Purge(c.db, withStatus(policy.StatusSent), noon, 50, Bulk{}))
+	},
+	"Redrive": func(c client) {
+		c.expect(someID, someID, someID, someID, someID)
+		c.ok(c.Redrive(c.db, withStatus(policy.StatusFailed), 2, Bulk{}))
+		c.wire.once = nil
+		c.expect(someID, returns(`^SELECT .id. FROM`), someID, someID)
+		c.ok(c.Redrive(c.db, withStatus(policy.StatusPending), 2, Bulk{}))
+	},
+	"CancelAll": func(c client) {
+		c.expect(someID, returns(`^SELECT .id. FROM`), someID, someID)
+		c.ok(c.CancelAll(c.db, withStatus(policy.StatusPending), Bulk{}))
+	},
+	"Remaining": func(c client) {
+		c.expect(someID, returns(`, idempotency_key FROM`, values{"acme", "key-a"}, values{"acme", "key-b"}))
+		c.ok(c.Remaining(c.db, Filter{AnyTenant: true, IDs: []int64{7}}))
+	},
+}
+
+var (
+	deadMark = returns(`WITH mark`, values{"2026-01-02 11:30:00", 42})
+	idEnds   = returns(`WITH ends`, values{1, 3})
+	oldChunk = returns(`WITH chunk AS \(SELECT id`, values{9, 8, 7, 6})
+	someID   = returns(`^(/\*.*\*/ )?SELECT .id. FROM`, values{7})
+)
+
+const topicNames = `SELECT topic FROM t WHERE|SELECT t.topic FROM t`
+
+func withStatus(s policy.Status) Filter {
+	return Filter{Topic: "email", Tenant: "acme", Statuses: []policy.Status{s}}
+}
