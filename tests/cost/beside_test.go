@@ -155,16 +155,20 @@ var besideBursts = []entry{
 	}},
 }
 
+// store returns a store for the table, with which a test can run a single statement.
+func (w *world) store(fair bool) *store.Store {
+	s, err := store.New(w.db.Name(), store.Options{
+		Table: "outbox", TenantName: "tenant_id", TenantType: "text", Record: outbox.Record{}, Fair: fair,
+	})
+	require.NoError(w.t, err)
+	return s
+}
+
 // occasional returns the statements that a worker needs only after a fault or during a long walk.
 func occasional(fair bool) (entries []entry) {
 	add := func(name string, call func(w *world, q *store.Queue) error) {
 		entries = append(entries, entry{name: name, call: func(w *world) error {
-			s, err := store.New(w.db.Name(), store.Options{
-				Table: "outbox", TenantName: "tenant_id", TenantType: "text", Record: outbox.Record{},
-				Fair: fair,
-			})
-			require.NoError(w.t, err)
-			return call(w, s.On(w.db))
+			return call(w, w.store(fair).On(w.db))
 		}})
 	}
 	add("look-back", func(w *world, q *store.Queue) error {

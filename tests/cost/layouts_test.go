@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
@@ -58,23 +60,28 @@ func TestOrderedClaimsInALargeTableAreNotCompiled(t *testing.T) {
 		d.insert(t, db, 1_000_000, then, columns{
 			"status": "'sent'", "sent_at": then, "idempotency_key": "NULL",
 			"ordering_key": "concat('key:', n % 10)",
+			"topic":        "CASE n % 3 WHEN 0 THEN 'audit' ELSE '" + email + "' END",
 		})
 		d.insert(t, db, 250_000, then, columns{
 			"idempotency_key": "NULL", "ordering_key": "concat('key:', n % 10)",
 		})
 		d.updateStatistics(t, db)
 	}
-	once := func(w *world) error {
-		cfg := processorConfig(email)
-		cfg.BatchSize, cfg.Concurrency = 1000, 1000
-		p, err := outbox.NewProcessor(w.db, cfg)
-		if err != nil {
-			return err
+	var claims []entry
+	for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
+		for _, run := range []int{10, 100, 1000} {
+			claims = append(claims, entry{name: fmt.Sprint(mode, ", ", run), call: func(w *world) error {
+				rig.Exec(w.t, w.db, "SET plan_cache_mode = "+mode)
+				tx := rig.Begin(w.t, w.db)
+				defer tx.Rollback() // or the leases would block the keys for the next claim
+				claimed, _, err := w.store(false).On(tx).ClaimOrdered(w.t.Context(), store.ClaimRequest{
+					Topic: email, Limit: 1000, Run: run, Lease: time.Hour,
+				})
+				return some(claimed, err)
+			}})
 		}
-		return yes(p.ProcessOnce(w.t.Context()).Sent > 0, nil)
 	}
-	checkLayout(t, layout{prepare: fill, entries: []entry{{name: "ProcessOnce", call: once}}},
-		perMessage*1000)
+	checkLayout(t, layout{prepare: fill, entries: claims}, perMessage*1000)
 }
 
 func TestCallsForABusyKeyReadOnlyAPartOfIt(t *testing.T) {
