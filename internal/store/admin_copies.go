@@ -97,7 +97,7 @@ func (s *Store) withRouted(db *gorm.DB, f Filter, ids []int64) ([]int64, error) 
 		for part := range slices.Chunk(slices.Compact(keys), keysAtOnce) {
 			term := s.withKeys(tenant, part...)
 			var found []int64
-			err := s.where(session(db), []condition{{s.sql[tenantTerm], []any{tenant}}, term}).
+			err := s.where(session(db), []condition{s.ofTenant(tenant), term}).
 				Pluck("id", &found).Error
 			if err != nil {
 				return nil, err
@@ -114,7 +114,7 @@ func (s *Store) originalKeys(db *gorm.DB, ids []int64) (map[string][]string, err
 	for part := range slices.Chunk(ids, DefaultChunk) {
 		withKey := []condition{s.withIDs(part), {"idempotency_key IS NOT NULL", nil}}
 		rows, err := s.where(session(db), withKey).
-			Select(s.sql[tenantText] + ", idempotency_key").Rows()
+			Select(s.tenantText() + ", idempotency_key").Rows()
 		err = scanAll(rows, err, func(rows *sql.Rows) error {
 			var tenant sql.NullString
 			var key string

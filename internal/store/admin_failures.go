@@ -36,7 +36,7 @@ func (s *Store) Failures(db *gorm.DB, f Filter, limit int) ([]FailureGroup, erro
 		newest := s.where(db, append(part, terms...)).
 			Select("topic, type, last_error_category, last_error_code, dead_at, id").
 			Order("dead_at DESC, id DESC").Limit(int(left))
-		err = collect(db, func(rows *sql.Rows) error {
+		err = groupByCause.query(s, db, subquery{newest}, func(rows *sql.Rows) error {
 			var g FailureGroup
 			err := g.scan(rows)
 			left -= g.Count
@@ -47,7 +47,7 @@ func (s *Store) Failures(db *gorm.DB, f Filter, limit int) ([]FailureGroup, erro
 				found[cause] = &g
 			}
 			return err
-		}, s.sql[failuresSQL], newest)
+		})
 		return left == 0, err
 	})
 	var groups []FailureGroup
@@ -58,6 +58,16 @@ func (s *Store) Failures(db *gorm.DB, f Filter, limit int) ([]FailureGroup, erro
 	slices.SortFunc(groups, largestFirst)
 	return groups, err
 }
+
+// groupByCause groups the records of a query by their cause, and returns the columns that
+// FailureGroup.scan reads.
+var groupByCause = define[subquery]("groupByCause", texts{
+	standard: `
+WITH dead AS (@records)
+SELECT topic, type, coalesce(last_error_category, ''), coalesce(last_error_code, ''), count(*),
+	min({exact dead_at}), max({exact dead_at}), max(id)
+FROM dead GROUP BY 1, 2, 3, 4`,
+})
 
 // add merges another group with the same cause into g.
 func (g *FailureGroup) add(other FailureGroup) {

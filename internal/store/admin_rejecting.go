@@ -66,7 +66,7 @@ func (s *Store) recentLosses(db *gorm.DB, limit int) (map[string]*recentResults,
 	err = s.eachFailed(db, lost, func(part []condition) (enough bool, err error) {
 		newest := s.where(db, append(part, s.conditions(lost)...)).
 			Select("topic, status, last_error_category").Order("dead_at DESC, id DESC").Limit(limit)
-		err = collect(db, func(rows *sql.Rows) error {
+		err = countLosses.query(s, db, subquery{newest}, func(rows *sql.Rows) error {
 			var topic string
 			var read int
 			var n recentResults
@@ -79,8 +79,19 @@ func (s *Store) recentLosses(db *gorm.DB, limit int) (map[string]*recentResults,
 			losses[topic].expired += n.expired
 			limit -= read
 			return err
-		}, s.sql[lossesSQL], newest)
+		})
 		return limit == 0, err
 	})
 	return losses, err
 }
+
+// countLosses counts the records of a query by topic. It returns the topic, the number of records,
+// and how many of them were rejected, were rejected for their template or payload, and expired.
+var countLosses = define[subquery]("countLosses", texts{
+	standard: `
+WITH dead AS (@records)
+SELECT topic, count(*), count(CASE WHEN status = 'rejected' THEN 1 END),
+	count(CASE WHEN status = 'rejected' AND last_error_category IN ('template', 'payload') THEN 1 END),
+	count(CASE WHEN status = 'expired' THEN 1 END)
+FROM dead GROUP BY topic`,
+})

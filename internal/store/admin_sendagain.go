@@ -89,7 +89,7 @@ func (s *Store) copy(
 // readCopied returns the ids of the selected records, and rows with their messages. The rows have
 // no idempotency keys and no message ids.
 func (s *Store) readCopied(tx *gorm.DB, terms []condition) (ids []int64, rows []Row, err error) {
-	columns := "id, " + s.sql[tenantText] + ", topic, type, recipient, payload, headers, " +
+	columns := "id, " + s.tenantText() + ", topic, type, recipient, payload, headers, " +
 		"ordering_key, max_attempts, " + s.engine.exact("expires_at")
 	found, err := s.where(tx, terms).Select(columns).Order("id").Rows()
 	err = scanAll(found, err, func(found *sql.Rows) error {

@@ -62,12 +62,10 @@ func (q *Queue) keyedCandidates(ctx context.Context, topic string) ([]Candidate,
 
 // addLastFailures sets TypeFailed and TenantFailed from the newest failing records of the topic.
 func (q *Queue) addLastFailures(ctx context.Context, topic string, candidates []Candidate) error {
-	terms := []condition{{"topic = ?", []any{topic}}, {q.sql[failingTerm], nil}}
-	newest := q.where(q.session(ctx), terms).Select(q.sql[tenantText] + ", type, history").
+	terms := []condition{{"topic = ?", []any{topic}}, {isFailing.text(q.Store), nil}}
+	newest := q.where(q.session(ctx), terms).Select(q.tenantText() + ", type, history").
 		Order("failing_since DESC").Limit(candidateWindow)
-	if q.sql[failingFrom] != "" {
-		newest = newest.Table(q.sql[failingFrom])
-	}
+	newest = q.fromTable(newest, tableByFailing)
 	types := map[string]time.Time{}
 	tenants := map[string]time.Time{}
 	rows, err := newest.Rows()
@@ -98,7 +96,7 @@ func (q *Queue) candidates(
 ) (found []Candidate, full bool, err error) {
 	now := q.engine.now()
 	columns := []string{
-		"id", q.sql[tenantText], "type", "ordering_key", q.engine.exact("due_at"), "history",
+		"id", q.tenantText(), "type", "ordering_key", q.engine.exact("due_at"), "history",
 		"dead_at IS NULL AND due_at <= " + now + " AND coalesce(leased_until <= " + now + ", true)",
 	}
 	terms = append([]condition{{"topic = ?", []any{topic}}}, terms...)

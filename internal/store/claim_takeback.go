@@ -41,7 +41,7 @@ func (s *Store) reads(r ClaimRequest, ordered bool) []condition {
 		if r.Keys != nil {
 			from = condition{s.engine.openKey() + " IN ?", []any{r.Keys}}
 		}
-		return []condition{{s.sql[orderedTerm], nil}, topic, from}
+		return []condition{{isOrdered.text(s), nil}, topic, from}
 	}
 	due := "due_at >= ? AND due_at <= " + s.engine.now()
 	terms := []condition{{unordered, nil}, topic, {due, []any{s.engine.param(r.From)}}}

@@ -19,10 +19,15 @@ import (
 // An UPDATE cannot return rows, so the outbox's own writes are short transactions of two
 // statements. They are READ COMMITTED: under the default level, a claim would lock the gaps into
 // which applications insert.
+//
+// Statements that name their records by ID force the primary key. The server would otherwise read
+// and lock every row of a small table, and concurrent claims would skip them all.
 type mysql struct{}
 
 // mysqlTime is the layout of times in MySQL.
 const mysqlTime = "2006-01-02 15:04:05.000000"
+
+func (mysql) choose(t texts) string { return cmp.Or(t.mysql, t.standard) }
 
 func (mysql) quote(name string) string { return "`" + strings.ReplaceAll(name, ".", "`.`") + "`" }
 
@@ -94,18 +99,18 @@ func (mysql) singleWriter() bool { return false }
 
 func (mysql) isolation() sql.IsolationLevel { return sql.LevelReadCommitted }
 
-// ofIDs puts ids into a statement.
-func ofIDs(statement string, ids []int64) string {
-	return strings.ReplaceAll(statement, "{ids}", idList(ids))
-}
+func (mysql) asText(column string) string { return "concat(" + column + ")" }
 
-func (m mysql) write(db *gorm.DB, statement string, args ...any) (ids []int64, err error) {
-	find, change, _ := strings.Cut(statement, ";")
+func (mysql) failedRanges() []string { return []string{"blocks_key = true", "blocks_key IS NULL"} }
+
+func (m mysql) write(
+	db *gorm.DB, first bound, then func(ids literal) bound,
+) (ids []int64, err error) {
 	err = m.chunk(db, func(tx *gorm.DB) error {
-		if ids, err = (returning{}).write(tx, find, args...); err != nil || len(ids) == 0 {
+		if ids, err = first.ids(tx); err != nil || len(ids) == 0 {
 			return err
 		}
-		return execute(tx, ofIDs(change, ids), args...).Error
+		return then(literal(idList(ids))).exec(tx).Error
 	})
 	return ids, err
 }
@@ -115,20 +120,21 @@ func (m mysql) write(db *gorm.DB, statement string, args ...any) (ids []int64, e
 func (m mysql) takeTokens(
 	s *Store, db *gorm.DB, topic string, rate policy.Rate, wanted []Tokens,
 ) (granted []Tokens, err error) {
-	parts := strings.Split(s.sql[takeTokensSQL], ";")
 	err = m.chunk(db, func(tx *gorm.DB) error {
 		granted = nil
 		for _, w := range wanted {
-			args := []any{
-				topic, w.Tenant, rate.Burst, rate.PerSecond, w.Count, topicRate(rate, wanted),
+			p := tokenParams{
+				Topic: topic, Tenant: w.Tenant, Burst: rate.Burst, Rate: rate.PerSecond,
+				Count: w.Count, Thousandths: topicRate(rate, wanted),
 			}
-			for _, statement := range parts[:2] {
-				if err := execute(tx, statement, args...).Error; err != nil {
-					return err
-				}
+			if err := takeTokens.exec(s, tx, p).Error; err != nil {
+				return err
+			}
+			if err := grantTokens.exec(s, tx, p).Error; err != nil {
+				return err
 			}
 			var left int64
-			if err := collectRow(tx, parts[2], args, &w.Count, &left); err != nil {
+			if err := selectGranted.row(s, tx, p, &w.Count, &left); err != nil {
 				return err
 			}
 			w.Left = float64(left) / 1e6
@@ -172,6 +178,6 @@ func (m mysql) deleteUnlocked(s *Store, db *gorm.DB, terms []condition) (int64, 
 	if err != nil || len(ids) == 0 {
 		return 0, err
 	}
-	deleted := db.Exec(ofIDs(s.sql[deleteIDsSQL], ids))
+	deleted := deleteByID.exec(s, db, idParams{literal(idList(ids))})
 	return deleted.RowsAffected, deleted.Error
 }

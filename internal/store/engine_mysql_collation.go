@@ -10,15 +10,24 @@ import (
 	"gorm.io/gorm"
 )
 
-// mysqlKeyColumns shows the columns for keys, with their collations.
-const mysqlKeyColumns = `SHOW FULL COLUMNS FROM {table}
-WHERE Field IN ('idempotency_key', 'ordering_key')`
+// showKeyColumns returns the columns for keys, with their collations.
+var showKeyColumns = define[none]("showKeyColumns", texts{
+	mysql: `SHOW FULL COLUMNS FROM {table}
+WHERE Field IN ('idempotency_key', 'ordering_key')`,
+})
 
-// mysqlOtherCollations returns the collations in the other tables. Unlike SHOW, it does not fail
-// for a table that is missing or on which the role has no privilege.
-const mysqlOtherCollations = `SELECT DISTINCT table_name, collation_name
+type collationParams struct {
+	Database        any
+	Tables, Columns []string
+}
+
+// selectCollations returns each table with each collation that its columns have. Unlike SHOW, it
+// does not fail for a table that is missing or on which the role has no privilege.
+var selectCollations = define[collationParams]("selectCollations", texts{
+	mysql: `SELECT DISTINCT table_name, collation_name
 FROM information_schema.columns
-WHERE table_schema = ? AND table_name IN ? AND column_name IN ? AND collation_name IS NOT NULL`
+WHERE table_schema = @database AND table_name IN @tables AND column_name IN @columns AND collation_name IS NOT NULL`,
+})
 
 const mysqlConvertBack = "ALTER TABLE %s CONVERT TO CHARACTER SET utf8mb4 " +
 	"COLLATE utf8mb4_0900_bin (on MariaDB, utf8mb4_nopad_bin)"
@@ -35,7 +44,7 @@ func (c collations) tablesWith(match func(collation string) bool) []string {
 
 // collationObstacles describes the tables that a script has converted to another collation.
 func (s *Store) collationObstacles(db *gorm.DB) ([]string, error) {
-	own, err := show(db, s.names().Replace(mysqlKeyColumns), "Collation")
+	own, err := show(db, showKeyColumns.text(s), "Collation")
 	if err != nil {
 		return nil, err
 	}
@@ -87,10 +96,11 @@ func (s *Store) otherCollations(db *gorm.DB) (collations, error) {
 		database, prefix = schema, schema+"."
 	}
 	found := collations{}
-	return found, collect(db, func(rows *sql.Rows) error {
+	p := collationParams{Database: database, Tables: tables, Columns: columns}
+	return found, selectCollations.query(s, db, p, func(rows *sql.Rows) error {
 		var table, collation string
 		err := rows.Scan(&table, &collation)
 		found[prefix+table] = append(found[prefix+table], collation)
 		return err
-	}, mysqlOtherCollations, database, tables, columns)
+	})
 }

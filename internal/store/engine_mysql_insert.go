@@ -32,18 +32,18 @@ func (m mysql) insert(
 	if keyed && !rows[0].raced && rows[0].replaces == 0 {
 		if r := rows[0]; len(rows) == 1 {
 			rows, err = s.readHolders(
-				tx, rows, inserted, s.sql[existingOneSQL], r.N, r.Tenant, r.Key,
+				tx, rows, inserted, peekKeyOwner.text(s), r.N, r.Tenant, r.Key,
 			)
 		} else {
-			rows, err = s.findExisting(tx, s.sql[existingFirstSQL], rows, inserted)
+			rows, err = s.findExisting(tx, peekKeyOwners, rows, inserted)
 		}
 		if err != nil || len(rows) == 0 {
 			return nil, err
 		}
 	}
-	statement := s.sql[insertSQL]
+	statement := insertMany.text(s)
 	if keyed && len(rows) > 1 {
-		statement = s.sql[insertKeyedSQL]
+		statement = insertManyWithKeys.text(s)
 	}
 	ids, err := m.insertAll(s, tx, statement, rows)
 	if keyed && len(rows) == 1 && dbconn.MySQLNumber(err) == dbconn.MySQLDuplicateKey {
@@ -53,8 +53,8 @@ func (m mysql) insert(
 		return nil, err
 	}
 	if keyed && len(rows) > 1 {
-		statement, args := s.ofTenants(s.sql[insertedSQL], rows, slices.Min(ids), slices.Max(ids))
-		return readWritten(tx, rows, inserted, statement, args)
+		written := s.writtenBetween(slices.Min(ids), slices.Max(ids), rows)
+		return readWritten(tx, rows, inserted, written.sql, written.args)
 	}
 	for i, r := range rows {
 		inserted[r.N] = newlyInserted(ids[i], r)
@@ -62,14 +62,23 @@ func (m mysql) insert(
 	return nil, nil
 }
 
+// writtenBetween returns the query for the records of rows whose IDs lie in a range.
+func (s *Store) writtenBetween(first, last int64, rows []Row) condition {
+	if s.sharded {
+		p := shardRange{First: first, Last: last, Tenants: tenantList(rows)}
+		return selectInsertedOnShards.bind(s, p).condition()
+	}
+	return condition{selectInserted.text(s), []any{first, last}}
+}
+
 // insertAll inserts the rows and returns the ids that they can have. The ids of one statement have
 // a constant distance.
 func (m mysql) insertAll(
 	s *Store, tx direct, statement string, rows []Row,
 ) ([]int64, error) {
-	row := strings.ReplaceAll(mysqlRow, "{now}", m.now())
+	row := mysqlRow(m.now())
 	if !rows[0].now.IsZero() {
-		row = strings.ReplaceAll(mysqlRow, "{now}", "TIMESTAMP'"+rows[0].now.Format(mysqlTime)+"'")
+		row = mysqlRow("TIMESTAMP'" + rows[0].now.Format(mysqlTime) + "'")
 	}
 	args := make([]any, 0, 15*len(rows))
 	for _, r := range rows {
@@ -125,7 +134,7 @@ func (m mysql) allocateIDs(
 			blank[i] = Row{Tenant: rows[i].Tenant, Payload: []byte("null")}
 		}
 		rows = rows[len(blank):]
-		more, failed := m.insertAll(s, tx, s.sql[insertSQL], blank)
+		more, failed := m.insertAll(s, tx, insertMany.text(s), blank)
 		if failed != nil {
 			return nil, time.Time{}, failed
 		}
@@ -140,10 +149,9 @@ func (s *Store) deleteBlank(tx direct, rows []Row, ids []int64) (now instant, er
 	if s.sharded {
 		return s.deleteBlankOnShards(tx, rows, ids)
 	}
-	clock, remove, _ := strings.Cut(s.sql[allocateIDsSQL], ";")
-	err = tx.collect(func(found *sql.Rows) error { return found.Scan(&now) }, clock)
-	if err == nil {
-		_, err = tx.exec(remove, returning{}.idsParam(ids))
+	scan := func(found *sql.Rows) error { return found.Scan(&now) }
+	if err = tx.collect(scan, selectCallTime.text(s)); err == nil {
+		_, err = tx.exec(deleteBlankRows.text(s), returning{}.idsParam(ids))
 	}
 	return now, err
 }

@@ -13,16 +13,14 @@ import (
 // both then waited for each other, the server would roll back the smaller transaction, which is
 // usually the application's.
 func (m mysql) record(
-	s *Store, db *gorm.DB, statement query, outcomes []Outcome,
+	s *Store, db *gorm.DB, how outcomeWrite, outcomes []Outcome,
 ) (ids []int64, err error) {
-	skipping, waits := map[query]query{
-		recordSQL: recordUnlockedSQL, deleteSentSQL: deleteSentUnlockedSQL,
-	}[statement]
-	if !waits {
-		return s.writeJSON(db, statement, outcomes)
+	if how.skipLocked {
+		return m.lockAndRecord(s, db, how, outcomes)
 	}
-	if !slices.ContainsFunc(outcomes, func(o Outcome) bool { return !o.justSent() }) {
-		ids, err = m.recordSent(s, db, statement, outcomes)
+	skipping := outcomeWrite{delete: how.delete, skipLocked: true}
+	if allJustSent(outcomes) {
+		ids, err = m.recordSent(s, db, how, outcomes)
 		if err != nil || len(ids) == len(outcomes) {
 			return ids, err
 		}
@@ -32,7 +30,7 @@ func (m mysql) record(
 		})
 	}
 	for len(outcomes) > 0 {
-		written, err := s.writeJSON(db, skipping, outcomes)
+		written, err := m.lockAndRecord(s, db, skipping, outcomes)
 		ids = append(ids, written...)
 		if err != nil || len(written) == len(outcomes) {
 			return ids, err
@@ -40,7 +38,7 @@ func (m mysql) record(
 		if outcomes, err = s.stillLeased(db, outcomes); err != nil || len(outcomes) == 0 {
 			return ids, err
 		}
-		written, err = s.writeJSON(db, statement, outcomes[:1])
+		written, err = m.lockAndRecord(s, db, how, outcomes[:1])
 		ids = append(ids, written...)
 		if err != nil {
 			return ids, err
@@ -50,13 +48,31 @@ func (m mysql) record(
 	return ids, nil
 }
 
+// lockAndRecord locks the records that still have their lease, writes their outcomes, and returns
+// their IDs.
+func (m mysql) lockAndRecord(
+	s *Store, db *gorm.DB, how outcomeWrite, outcomes []Outcome,
+) ([]int64, error) {
+	p, err := encodeOutcomes(outcomes)
+	if err != nil {
+		return nil, err
+	}
+	lock := when(how.skipLocked, lockFreeOutcomes, lockOutcomes)
+	return m.write(db, lock.bind(s, p), func(ids literal) bound {
+		if how.delete {
+			return deleteByID.bind(s, idParams{ids})
+		}
+		return recordOutcomes.bind(s, outcomeParams{p.Outcomes, ids})
+	})
+}
+
 var errSomeLost = errors.New("some records did not match")
 
 // recordSent writes outcomes that are all justSent, in half the time of the usual statements, and
 // returns their ids in order. It skips locked records, except a single one, for which it can wait.
 // The server returns only the number of changed records, so it writes none if a lease is lost.
 func (m mysql) recordSent(
-	s *Store, db *gorm.DB, statement query, outcomes []Outcome,
+	s *Store, db *gorm.DB, how outcomeWrite, outcomes []Outcome,
 ) (ids []int64, err error) {
 	all := make([]int64, len(outcomes))
 	for i, o := range outcomes {
@@ -67,19 +83,17 @@ func (m mysql) recordSent(
 	}
 	err = m.chunk(db, func(tx *gorm.DB) (err error) {
 		if ids = all; len(all) > 1 {
-			ids, err = returning{}.write(tx, ofIDs(s.sql[lockIDsSQL], all))
+			ids, err = lockByID.bind(s, idParams{literal(idList(all))}).ids(tx)
 			if err != nil || len(ids) == 0 {
 				return err
 			}
 			slices.Sort(ids)
 		}
-		write := s.sql[deleteFencedSQL]
-		args := params{"fence": mysqlFence(outcomes)}
-		if statement == recordSQL {
-			write = s.sql[recordSentSQL]
-			args["external"] = mysqlExternalID(outcomes)
+		p := sentParams{IDs: literal(idList(ids)), Fence: mysqlFence(outcomes)}
+		if !how.delete {
+			p.Externals = mysqlExternalID(outcomes)
 		}
-		written := tx.Exec(ofIDs(write, ids), args)
+		written := when(how.delete, deleteSent, recordSent).exec(s, tx, p)
 		if written.Error == nil && int(written.RowsAffected) < len(ids) {
 			return errSomeLost
 		}
@@ -127,81 +141,3 @@ func mysqlExternalID(outcomes []Outcome) any {
 	position := "INTERVAL(id, " + idList(ids)[1:]
 	return gorm.Expr("ELT("+position+strings.Repeat(", ?", len(ids))+")", externals...)
 }
-
-// mysqlLeased finds the records of outcomes whose leases are still valid. It is followed by a
-// locking clause.
-const mysqlLeased = `
-SELECT r.id
-FROM (SELECT * FROM JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
-	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token')) AS o) AS o
-STRAIGHT_JOIN {table} AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token
-`
-
-// mysqlRecord writes outcomes. The history keeps eight entries, and starts anew if something else
-// has written a value that is not a list.
-const mysqlRecord = `
-UPDATE JSON_TABLE(@outcomes, '$[*]' COLUMNS (record_id bigint PATH '$.record_id',
-	token varchar(255) CHARACTER SET utf8mb4 PATH '$.token',
-	status varchar(255) CHARACTER SET utf8mb4 PATH '$.status', refund int PATH '$.refund',
-	uncounted int PATH '$.uncounted', unsure int PATH '$.unsure', blocks int PATH '$.blocks',
-	delay bigint PATH '$.delay', until bigint PATH '$.until',
-	category varchar(255) CHARACTER SET utf8mb4 PATH '$.category',
-	code varchar(255) CHARACTER SET utf8mb4 PATH '$.code',
-	error_text varchar(2000) CHARACTER SET utf8mb4 PATH '$.error_text',
-	ext varchar(255) CHARACTER SET utf8mb4 PATH '$.external')) AS o
-STRAIGHT_JOIN {table} AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lease_token = o.token SET
-	r.failing_since = CASE WHEN o.status = 'pending'
-		THEN CASE WHEN {no entry} THEN r.failing_since ELSE coalesce(r.failing_since, r.due_at) END END,
-	r.history = CASE WHEN {no entry} THEN r.history ELSE JSON_ARRAY_APPEND(
-		CASE WHEN JSON_VALID(history) THEN CASE WHEN JSON_TYPE(history) <> 'ARRAY' THEN '[]'
-		WHEN JSON_LENGTH(history) < 8 THEN history ELSE JSON_REMOVE(history, '$[0]') COLLATE utf8mb4_bin END ELSE '[]' END, '$', JSON_OBJECT(
-		'at', concat(replace({now}, ' ', 'T'), 'Z'), 'attempt', r.attempts, 'status', o.status,
-		'category', o.category, 'code', o.code, 'owner', r.lease_owner)) COLLATE utf8mb4_bin END,
-	r.status = o.status,
-	r.attempts = r.attempts - o.refund,
-	r.due_before_hold = CASE WHEN {postponed} THEN r.due_at ELSE r.due_before_hold END,
-	r.due_at = CASE WHEN o.delay IS NULL THEN r.due_at ELSE greatest({now} + INTERVAL o.delay MICROSECOND,
-		TIMESTAMP '1970-01-01 00:00:00' + INTERVAL coalesce(o.until, 0) MICROSECOND) END,
-	r.lease_token = NULL,
-	r.lease_owner = NULL,
-	r.leased_until = NULL,
-	r.last_error_category = CASE WHEN {keeps} THEN r.last_error_category ELSE o.category END,
-	r.last_error_code = CASE WHEN {keeps} THEN r.last_error_code ELSE o.code END,
-	r.last_error_text = CASE WHEN {keeps} THEN r.last_error_text ELSE o.error_text END,
-	r.external_id = coalesce(o.ext, r.external_id),
-	r.unknown_since = CASE WHEN o.unsure = 1 THEN coalesce(r.unknown_since, r.updated_at) ELSE r.unknown_since END,
-	r.sent_at = CASE WHEN o.status = 'sent' THEN {now} END,
-	r.dead_at = CASE WHEN o.status IN ('rejected', 'failed', 'expired') THEN {now} END,
-	r.blocks_key = CASE WHEN o.blocks = 1 THEN true WHEN {suppressed} THEN false END,
-	r.updated_at = {now}
-WHERE r.id IN {ids}`
-
-// mysqlLockIDs locks the records that no other transaction has locked.
-const mysqlLockIDs = `
-SELECT id FROM {table} FORCE INDEX (PRIMARY) WHERE id IN {ids} FOR UPDATE SKIP LOCKED`
-
-// mysqlRecordSent is mysqlRecord for messages that were just sent and have no history.
-const mysqlRecordSent = `
-UPDATE {table} FORCE INDEX (PRIMARY) SET
-	status = 'sent',
-	lease_token = NULL,
-	lease_owner = NULL,
-	leased_until = NULL,
-	last_error_category = NULL,
-	last_error_code = NULL,
-	last_error_text = NULL,
-	failing_since = NULL,
-	external_id = coalesce(@external, external_id),
-	sent_at = {now},
-	updated_at = {now}
-WHERE id IN {ids} AND history IS NULL AND (@fence)`
-
-// mysqlDelete takes the ids as JSON. With a list, the server scans a small table despite any hint,
-// and waits for every record that another transaction has written or locked. An alias for the
-// table would fail on a connection without a default database.
-const mysqlDelete = `
-DELETE {table} FROM ` + mysqlIDsTable + `
-STRAIGHT_JOIN {table} FORCE INDEX (PRIMARY) ON id = o.record_id`
-
-// mysqlIDsTable is {ids} as the table o.
-const mysqlIDsTable = `JSON_TABLE(replace(replace('{ids}', '(', '['), ')', ']'), '$[*]' COLUMNS (record_id bigint PATH '$')) AS o`

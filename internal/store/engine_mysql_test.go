@@ -7,22 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestNumberedParams(t *testing.T) {
-	args := []any{"a", "b", "c"}
-	for statement, want := range map[string]struct {
-		text string
-		args []any
-	}{
-		"x = ? AND y = ?":            {"x = ? AND y = ?", args},
-		"x = ?2 AND (y = ?2 OR ?1)":  {"x = ? AND (y = ? OR ?)", []any{"b", "b", "a"}},
-		"DELETE FROM x WHERE id = 1": {"DELETE FROM x WHERE id = 1", nil},
-	} {
-		text, used := numberedParams(statement, args)
-		require.Equal(t, want.text, text)
-		require.Equal(t, want.args, used)
-	}
-}
-
 func TestCheckMySQL(t *testing.T) {
 	good := map[string]string{
 		"version": "10.11.19-MariaDB-0+deb12u1", "character_set_client": "utf8mb4", "autocommit": "ON",

@@ -18,12 +18,12 @@ import (
 // it would have to lock the same record.
 func (m mysql) claimOrdered(c claiming) (claims []*Claim, next string, err error) {
 	claims, err = m.lockAndLease(c, func(c claiming) ([]*Claim, error) {
-		keys, following, err := walk(c, claimOrderedSQL, max(c.Run, leastWindow),
-			func(part []group) ([]group, error) { return chooseKeys(c, c.text(freeKeysSQL), part) })
-		lock := c.text(freeKeysSQL) + " @locking"
-		for _, statement := range []string{lock, c.text(firstOfKeysSQL)} {
+		keys, following, err := walk(c, when(c.Keys == nil, readKeys, readSomeKeys),
+			max(c.Run, leastWindow),
+			func(part []group) ([]group, error) { return chooseKeys(c, selectFreeHeads, part) })
+		for _, st := range []statement[claimParams]{lockFreeHeads, confirmHeads} {
 			if err == nil {
-				keys, err = chooseKeys(c, statement, keys)
+				keys, err = chooseKeys(c, st, keys)
 			}
 		}
 		if next = following; err != nil {
@@ -35,14 +35,14 @@ func (m mysql) claimOrdered(c claiming) (claims []*Claim, next string, err error
 }
 
 // chooseKeys returns the keys whose first records the statement returns.
-func chooseKeys(c claiming, statement string, keys []group) (chosen []group, err error) {
+func chooseKeys(c claiming, st statement[claimParams], keys []group) (chosen []group, err error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
 	for _, k := range keys {
 		c.ids = append(c.ids, k.ids[0])
 	}
-	ids, err := returning{}.write(c.db, statement, c.params())
+	ids, err := c.bind(st).ids(c.db)
 	found := make(map[int64]bool, len(ids))
 	for _, id := range ids {
 		found[id] = true
@@ -74,11 +74,11 @@ func lockRuns(r claiming, groups []group) (claims []*Claim, err error) {
 	locked := make(map[int64]candidate, len(r.ids))
 	row := claimRow{most: r.Bytes}
 	var c candidate
-	err = collect(r.db, func(rows *sql.Rows) error {
+	err = r.bind(lockRunRecords).query(r.db, func(rows *sql.Rows) error {
 		c.Claim, err = row.scan(rows, &c.due, &c.leased)
 		locked[c.ID] = c
 		return err
-	}, r.text(lockRunsSQL), r.params())
+	})
 	if err == nil && len(locked) < len(r.ids) {
 		err = addScheduled(r, locked)
 	}
@@ -95,7 +95,7 @@ func addScheduled(r claiming, locked map[int64]candidate) error {
 	r.ids = slices.DeleteFunc(slices.Clone(r.ids), func(id int64) bool {
 		return locked[id].Claim != nil
 	})
-	ids, err := returning{}.write(r.db, r.text(scheduledSQL), r.params())
+	ids, err := r.bind(selectScheduled).ids(r.db)
 	for _, id := range ids {
 		locked[id] = candidate{}
 	}
@@ -128,17 +128,17 @@ const leastShare = 10
 func (m mysql) claimFair(c claiming) (claims []*Claim, next string, err error) {
 	c.Run = max(c.Run, min(c.Limit/10, leastShare))
 	claims, err = m.lockAndLease(c, func(c claiming) ([]*Claim, error) {
-		groups, following, err := walk(c, claimFairSQL, c.Run,
+		groups, following, err := walk(c, readTenants, c.Run,
 			func(part []group) ([]group, error) { return part, nil })
 		if next = following; err != nil {
 			return nil, err
 		}
-		args := c.params()
+		p := c.params()
 		for _, g := range groups {
 			share := min(c.Run, c.Limit-len(c.ids))
 			if g.more && len(g.ids) > 0 {
-				args["tenant"], args["share"] = g.name, share
-				if g.ids, err = (returning{}).write(c.db, c.text(lockShareSQL), args); err != nil {
+				p.Tenant, p.Share = g.name, share
+				if g.ids, err = c.bindTo(lockShare, p).ids(c.db); err != nil {
 					return nil, err
 				}
 			}
@@ -147,7 +147,7 @@ func (m mysql) claimFair(c claiming) (claims []*Claim, next string, err error) {
 		if len(c.ids) == 0 {
 			return nil, nil
 		}
-		return c.scan(lockTenantsSQL)
+		return c.scan(lockShares)
 	})
 	return claims, next, err
 }
@@ -180,17 +180,17 @@ const manyLater = 50
 // A part has records of many groups. If it has those of a single one, the next part is short,
 // because the following groups are probably as large.
 func walk(
-	c claiming, statement query, window int, free func(part []group) ([]group, error),
+	c claiming, st statement[claimParams], window int, free func(part []group) ([]group, error),
 ) (groups []group, next string, err error) {
 	long := max(c.Limit, window) + 1
 	size := long
 	from := c.After
-	operator := ">="
+	operator := literal(">=")
 	found := 0
-	args := c.params()
+	p := c.params()
 	for reads, walked := 0, 0; reads < maxReads && walked < maxWalked; reads++ {
-		args["after"], args["operator"], args["size"] = from, gorm.Expr(operator), size
-		part, read, err := readGroups(c.db, c.text(statement), args)
+		p.After, p.Operator, p.Size = from, operator, size
+		part, read, err := readGroups(c.db, c.bindTo(st, p))
 		if err != nil || len(part) == 0 {
 			return groups, "", err
 		}
@@ -249,10 +249,8 @@ func (g group) first(n int) group {
 
 // readGroups reads a part of an index. The statement returns the name of the group and the id of
 // each record, or NULL for a record that is not due.
-func readGroups(
-	tx *gorm.DB, statement string, args ...any,
-) (groups []group, read int, err error) {
-	err = collect(tx, func(rows *sql.Rows) error {
+func readGroups(tx *gorm.DB, part bound) (groups []group, read int, err error) {
+	err = part.query(tx, func(rows *sql.Rows) error {
 		var name string
 		var id *int64
 		if err := rows.Scan(&name, &id); err != nil {
@@ -268,6 +266,6 @@ func readGroups(
 			last.later++
 		}
 		return nil
-	}, statement, args...)
+	})
 	return groups, read, err
 }

@@ -19,33 +19,16 @@ func (sqlite) tableOptions() (records, others string) { return "", "" }
 
 func (sqlite) indexes() []index { return partialIndexes }
 
-const sqliteCatalogue = `
-WITH t AS (SELECT ? AS name)
-SELECT 'column ' || c.name FROM t JOIN pragma_table_info(t.name) AS c
-UNION ALL
-SELECT 'index ' || i.name FROM t JOIN sqlite_master AS i ON i.tbl_name = t.name AND i.type = 'index'
-UNION ALL
-SELECT 'guard ' || g.name FROM t JOIN sqlite_master AS g ON g.tbl_name = t.name AND g.type = 'trigger'`
-
-// sqliteDefects is like postgresDefects. SQLite generates a key only if its type is integer.
-const sqliteDefects = `
-WITH t AS (SELECT name FROM sqlite_master WHERE type = 'table' AND name = ?)
-SELECT 'id', '', '' FROM t JOIN pragma_table_info(t.name) AS c
-WHERE c.name = 'id' AND lower(c.type) <> 'integer'
-UNION ALL
-SELECT upper(o.type), o.name, o.tbl_name FROM t JOIN sqlite_master AS o ON lower(o.tbl_name) <> lower(t.name)
-WHERE o.type IN ('index', 'trigger') AND o.name IN ?`
-
 func (sqlite) lacks(s *Store, db *gorm.DB, i index) (create string, err error) {
-	has, err := readCatalogue(db, sqliteCatalogue, s.options.Table)
+	has, err := s.readCatalogue(db, s.options.Table)
 	if err != nil || has["index "+i.name] {
 		return "", err
 	}
 	return i.create, nil
 }
 
-func (sqlite) inspect(_ *Store, db *gorm.DB, t table) (catalogue, error) {
-	return readCatalogue(db, sqliteCatalogue, t.name)
+func (sqlite) inspect(s *Store, db *gorm.DB, t table) (catalogue, error) {
+	return s.readCatalogue(db, t.name)
 }
 
 func (sqlite) create(s *Store, t table) []string {
@@ -63,7 +46,7 @@ func (e sqlite) upgrade(s *Store, t table, has catalogue) []change {
 	var statements []string
 	name := e.quote(t.name)
 	for _, c := range has.lacks(t) {
-		statements = append(statements, "ALTER TABLE "+name+" ADD COLUMN "+s.define(c))
+		statements = append(statements, "ALTER TABLE "+name+" ADD COLUMN "+s.columnDefinition(c))
 	}
 	for _, i := range t.indexes {
 		if !has["index "+i.name] {
@@ -93,19 +76,12 @@ func (e sqlite) upgrade(s *Store, t table, has catalogue) []change {
 // and one that sorts before the zero time never.
 func sqliteGuard(s *Store) string {
 	name := s.engine.quote(s.guardName())
-	return s.names().Replace(`CREATE TRIGGER IF NOT EXISTS ` + name + ` BEFORE INSERT ON {table}
+	return s.fill(`CREATE TRIGGER IF NOT EXISTS `+name+` BEFORE INSERT ON {table}
 WHEN new.ordering_key = '' OR typeof(new.due_at) <> 'text' OR julianday(new.due_at) IS NULL
   OR new.expires_at IS NOT NULL AND (typeof(new.expires_at) <> 'text' OR julianday(new.expires_at) IS NULL)
   OR instr(new.due_at, 'T') OR instr(new.expires_at, 'T') OR new.due_at < '0001-01-01 00:00:00.000+00:00'
-BEGIN SELECT RAISE(ABORT, 'outbox: ordering_key is empty, or due_at or expires_at is not like 2030-01-31 15:04:05'); END`)
+BEGIN SELECT RAISE(ABORT, 'outbox: ordering_key is empty, or due_at or expires_at is not like 2030-01-31 15:04:05'); END`, 0)
 }
-
-// sqliteObstacles describes what makes readers and writers wait for each other. A database in
-// memory needs no journal.
-const sqliteObstacles = `
-SELECT 'the journal mode of SQLite is ' || journal_mode ||
-	', so readers and writers wait for each other; run: PRAGMA journal_mode = WAL'
-FROM pragma_journal_mode WHERE journal_mode NOT IN ('wal', 'memory', 'off')`
 
 // withMigrationLock writes before the migration reads. If a transaction reads first, and another
 // one writes before it does, SQLite rejects its write instead of letting it wait.

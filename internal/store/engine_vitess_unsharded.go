@@ -18,32 +18,26 @@ import (
 // keyspace, it leads to all of them.
 func (s *Store) isUnsharded(gate *gorm.DB, target string) bool {
 	keyspace, _, _ := strings.Cut(target, "@")
-	shards, err := collectTexts(gate, "SHOW VITESS_SHARDS")
+	shards, err := collectColumn[string](gate, "SHOW VITESS_SHARDS")
 	shards = slices.DeleteFunc(shards, func(shard string) bool {
 		return keyspace != "" && !strings.HasPrefix(shard, keyspace+"/")
 	})
 	if err != nil || len(shards) != 1 {
 		return false
 	}
-	// No SHOW statement reveals a sequence, but the plan of an INSERT does, even before the table
-	// exists. VEXPLAIN PLAN does not run the statement.
 	var text []byte
 	var plan struct{ Variant, AutoIncrement string }
-	explain := s.names().Replace("VEXPLAIN PLAN INSERT INTO {table} (id) VALUES (NULL)")
-	if collectRow(gate, explain, nil, &text) != nil || json.Unmarshal(text, &plan) != nil {
+	if explainInsert.row(s, gate, none{}, &text) != nil || json.Unmarshal(text, &plan) != nil {
 		return false
 	}
 	return plan.Variant == "Unsharded" && plan.AutoIncrement == ""
 }
 
-// inlineWindow replaces the named window of waitsInOrder by its definition, because Vitess drops
-// the WINDOW clause when it prepares a statement. Other servers keep the name, because MySQL
-// evaluates each unnamed window separately.
-func (s *Store) inlineWindow() {
-	s.sql[orderedCountSQL] = strings.NewReplacer(
-		" WINDOW w AS "+keyWindow, "", "OVER w", "OVER "+keyWindow,
-	).Replace(s.sql[orderedCountSQL])
-}
+// explainInsert returns the gate's plan for an insert as JSON, without running it. No SHOW
+// statement reveals a sequence, but this plan does, even before the table exists.
+var explainInsert = define[none]("explainInsert", texts{
+	mysql: `VEXPLAIN PLAN INSERT INTO {table} (id) VALUES (NULL)`,
+})
 
 // idObstacles describes a table in an unsharded keyspace that was created for a sharded one.
 func (s *Store) idObstacles(db *gorm.DB) []string {

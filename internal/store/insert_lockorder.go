@@ -11,10 +11,11 @@ import (
 //
 // Rows that have to be sorted get their ids and the current time first, so that ids and due
 // times still follow the order of the rows. This takes one more statement. Rows that are already in
-// order do not need it, unless their message ids may not tell them apart; see chunkLen.
+// order do not need it, unless their message ids may not tell them apart; see chunkLen. Nor
+// does an engine with a single writer, where no deadlock is possible.
 func (s *Store) inLockOrder(tx direct, rows []Row) ([]Row, error) {
 	shared := len(rows) > 1 && slices.ContainsFunc(rows, func(r Row) bool { return r.SharedID })
-	if s.sql[allocateIDsSQL] == "" || !shared && s.inOrderOfKeys(rows) {
+	if s.engine.singleWriter() || !shared && s.inOrderOfKeys(rows) {
 		return rows, nil
 	}
 	if err := s.allocateIDs(tx, rows); err != nil {

@@ -19,7 +19,7 @@ func (i *Inserted) lapsed() bool {
 // KeyHeld reports whether a record that has not lapsed holds a tenant's idempotency key.
 func (s *Store) KeyHeld(tx *gorm.DB, tenant, key string) (bool, error) {
 	n, err := s.countAtMost(tx, []condition{
-		{s.sql[tenantTerm], []any{tenant}},
+		s.ofTenant(tenant),
 		{"idempotency_key = ? AND status NOT IN ('cancelled', 'expired')", []any{key}},
 	}, 0)
 	return n > 0, err
@@ -58,6 +58,21 @@ func (s *Store) takeOver(tx direct, r Row, inserted []Inserted) error {
 
 // releaseKey removes the key from a lapsed record, and reports whether the record still had it.
 func (s *Store) releaseKey(tx direct, id int64, tenant string) (released bool, err error) {
-	changed, err := tx.exec(s.sql[releaseKeySQL], id, tenant)
+	changed, err := tx.exec(clearKey.text(s), id, tenant)
 	return changed > 0, err
+}
+
+// clearKey removes the idempotency key from a record that is cancelled or expired, and returns no
+// rows. Its parameters are the record's ID and its tenant.
+var clearKey = define[positional]("clearKey", texts{
+	postgres: clearKeyWhere(`id = $1 AND {tenant} = CAST($2 AS {tenant type})`),
+	sqlite:   clearKeyWhere(`id = ? AND {tenant} = CAST(? AS {tenant type})`),
+	mysql:    `{current rows}` + clearKeyWhere(`id = ? AND {tenant} = ?`),
+})
+
+func clearKeyWhere(record string) string {
+	return `
+UPDATE {table} SET idempotency_key = NULL
+WHERE ` + record + ` AND {opaque idempotency_key IS NOT NULL}
+	AND (status IN ('cancelled', 'expired') OR status = 'pending' AND expires_at <= {now})`
 }

@@ -29,16 +29,15 @@ func (s *Store) tableObstacles(db *gorm.DB) ([]string, error) {
 	ctx, cancel := context.WithTimeout(db.Statement.Context, obstaclesWithin)
 	defer cancel()
 	db = dbconn.Session(ctx, db)
-	schema, table := s.split()
 	var names []string
 	for _, i := range s.indexes() {
 		names = append(names, i.name)
 	}
 	switch s.engine.(type) {
 	case postgres:
-		return readDefects(db, postgresDefects, schema, table, names)
+		return s.readDefects(db, names)
 	case sqlite:
-		return readDefects(db, sqliteDefects, table, append(names, s.guardName()))
+		return s.readDefects(db, append(names, s.guardName()))
 	case mysql: // each table has its own index names, and AutoMigrate cannot create the outbox
 		found, err := s.collationObstacles(db)
 		return append(found, s.idObstacles(db)...), err
@@ -46,14 +45,17 @@ func (s *Store) tableObstacles(db *gorm.DB) ([]string, error) {
 	return nil, nil
 }
 
-func readDefects(db *gorm.DB, query string, args ...any) ([]string, error) {
+// readDefects describes the defects of the table, given the names that its indexes need.
+func (s *Store) readDefects(db *gorm.DB, names []string) ([]string, error) {
+	schema, table := s.split()
 	var all []defect
-	err := collect(db, func(rows *sql.Rows) error {
+	p := tableParams{Schema: schema, Table: table, Names: names}
+	err := selectDefects.query(s, db, p, func(rows *sql.Rows) error {
 		var d defect
 		err := rows.Scan(&d.kind, &d.name, &d.table)
 		all = append(all, d)
 		return err
-	}, query, args...)
+	})
 	if err != nil {
 		return nil, err
 	}

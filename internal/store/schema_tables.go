@@ -215,8 +215,8 @@ func split(table string) (schema, name string) {
 	return "", table
 }
 
-// define returns the line of a column in CREATE TABLE.
-func (s *Store) define(c column) string {
+// columnDefinition returns the line of a column in CREATE TABLE.
+func (s *Store) columnDefinition(c column) string {
 	line := s.engine.quote(c.name) + " " + s.engine.columnType(c)
 	if c.notNull {
 		line += " NOT NULL"
@@ -236,7 +236,7 @@ func (s *Store) createTable(t table, more ...string) string {
 		if c.key {
 			keys = append(keys, s.engine.quote(c.name))
 		}
-		lines = append(lines, "  "+s.define(c))
+		lines = append(lines, "  "+s.columnDefinition(c))
 	}
 	// SQLite's identity column already contains the primary key.
 	if !strings.Contains(strings.Join(lines, ""), "PRIMARY KEY") {

@@ -118,17 +118,17 @@ var calls = map[string]func(c client){
 		r.ID = 9
 		c.ok(c.Claim(c.ctx, r))
 	},
-	"ClaimOrdered": func(c client) { claimKeys(c, wireClaim, nil) },
-	"ClaimOrdered: at most once, with a paused type": func(c client) { claimKeys(c, unusualClaim, nil) },
+	"ClaimOrdered": func(c client) { callClaimOrdered(c, wireClaim, nil) },
+	"ClaimOrdered: at most once, with a paused type": func(c client) { callClaimOrdered(c, unusualClaim, nil) },
 	"ClaimOrdered: some keys": func(c client) {
 		c.ok(c.RecentKeys(c.ctx, "email", time.Second))
-		claimKeys(c, wireClaim, []string{"a", "b"})
+		callClaimOrdered(c, wireClaim, []string{"a", "b"})
 	},
-	"ClaimFair": func(c client) { claimShares(c, wireClaim) },
-	"ClaimFair: at most once, with a paused type": func(c client) { claimShares(c, unusualClaim) },
+	"ClaimFair": func(c client) { callClaimFair(c, wireClaim) },
+	"ClaimFair: at most once, with a paused type": func(c client) { callClaimFair(c, unusualClaim) },
 	"ClaimFair: a full claim": func(c client) {
 		c.expect(returns(`RECURSIVE tenants.*UPDATE`, slices.Repeat([]values{claimedRow(1, nil)}, 7)...))
-		claimShares(c, wireClaim)
+		callClaimFair(c, wireClaim)
 	},
 	"WaitingTenants": func(c client) {
 		c.expect(returns(`LIMIT 50`, slices.Repeat([]values{{"acme"}}, 50)...))
@@ -226,8 +226,8 @@ func claimedRow(id int, closed any, more ...any) values {
 	return row
 }
 
-// claimKeys has the replies with which MySQL's walk takes all its steps.
-func claimKeys(c client, r ClaimRequest, keys []string) {
+// callClaimOrdered has the replies with which MySQL's walk takes all its steps.
+func callClaimOrdered(c client, r ClaimRequest, keys []string) {
 	first := returns(`^\s*SELECT (f\.)?id FROM`, values{1})
 	c.expect(returns(`SELECT open_key, id`, values{"a", 1}, values{"a", 2}), first, first, first,
 		returns(`open_key IS NOT NULL FOR UPDATE`, claimedRow(1, nil, true, false)),
@@ -236,8 +236,8 @@ func claimKeys(c client, r ClaimRequest, keys []string) {
 	c.ok(c.ClaimOrdered(c.ctx, r))
 }
 
-// claimShares has the replies with which MySQL's walk finds a tenant with more than its share.
-func claimShares(c client, r ClaimRequest) {
+// callClaimFair has the replies with which MySQL's walk finds a tenant with more than its share.
+func callClaimFair(c client, r ClaimRequest) {
 	c.expect(returns(`THEN id END FROM`, slices.Repeat([]values{{"acme", 1}}, 8)...),
 		returns(`^\s*SELECT id FROM`, values{1}), returns(`^\s*SELECT id, CASE`, claimedRow(1, nil)))
 	c.ok(c.ClaimFair(c.ctx, r))

@@ -1,0 +1,171 @@
+package store
+
+import "strconv"
+
+// The statements that count unfinished records also define what is due: a pending record that a
+// claim could take now, unless its whole topic is held. Any other pending record is blocked by a
+// dead one, or counts as scheduled, whatever its own due time is.
+
+type countParams struct {
+	Topic     string
+	TypeLanes string  // the topic in the rows of the lanes of its types
+	Limit     int     // of the records to read
+	Direction literal // ASC or DESC
+}
+
+// countUnordered counts a topic's unfinished records without ordering keys, and returns the fields
+// of a tally. It reads up to the limit of those that are due, and as many that are due later.
+var countUnordered = define[countParams]("countUnordered", counting(`
+WITH due AS (`+countedColumns+`
+	FROM {table} WHERE topic = @topic AND `+unordered+` AND due_at <= {now} ORDER BY due_at @direction, id @direction LIMIT @limit
+), later AS (`+countedColumns+`
+	FROM {table} WHERE topic = @topic AND `+unordered+` AND due_at > {now} ORDER BY due_at, id LIMIT @limit
+), walked AS (SELECT * FROM due UNION ALL SELECT * FROM later)`+waitsAlone))
+
+// countByTenant is like countUnordered, but reads the index by tenant, with one limit for all.
+var countByTenant = define[countParams]("countByTenant", counting(`
+WITH walked AS (`+countedColumns+`
+	FROM {table} WHERE topic = @topic AND `+unordered+` ORDER BY {tenant} @direction, due_at @direction, id @direction LIMIT @limit
+)`+waitsAlone))
+
+// countByKey counts the records that an ordered claim walks over, from the first key on. It returns
+// the fields of a tally.
+var countByKey = define[countParams]("countByKey", texts{
+	postgres: counting(orderedRecords + waitsInOrder(`w`, namedWindow)).postgres,
+	sqlite:   counting(orderedRecords + waitsInOrder(`w`, namedWindow)).sqlite,
+	mysql:    counting(mysqlOrderedRecords + waitsInOrder(`w`, namedWindow)).mysql,
+})
+
+// countByKeyOnVitess is countByKey without a named window, because Vitess drops the WINDOW clause
+// when it prepares a statement. Other servers keep the name, because MySQL evaluates each unnamed
+// window separately.
+var countByKeyOnVitess = define[countParams]("countByKeyOnVitess", texts{
+	mysql: counting(mysqlOrderedRecords + waitsInOrder(keyWindow, "")).mysql,
+})
+
+// counting completes a WITH clause that defines the table counted. In that table, only due records
+// have a due_at, and dead is the number of dead records up to this one in its key. The last column
+// of the result is the number of microseconds for which the oldest record has been due.
+func counting(with string) texts {
+	const counts = `
+SELECT count(*), coalesce(sum(past), 0), coalesce(sum(held), 0),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN 1 END), count(due_at),
+	count(CASE WHEN pending = 1 AND dead = 0 THEN retry_deferred END),
+	count(CASE WHEN pending = 1 AND dead = 0 AND retry_deferred + held > 0 THEN 1 END),
+	coalesce(sum(leased), 0), coalesce(sum(1 - leased), 0),
+	count(CASE WHEN pending = 1 AND dead > 0 THEN 1 END),`
+	return texts{
+		postgres: with + counts + `
+	coalesce(CAST(extract(epoch FROM {now} - min(due_at)) * 1000000 AS bigint), 0)
+FROM counted`,
+
+		sqlite: with + counts + `
+	coalesce(CAST((julianday('now') - julianday(min(due_at))) * 86400e6 AS integer), 0)
+FROM counted`,
+
+		mysql: with + counts + `
+	coalesce(TIMESTAMPDIFF(MICROSECOND, min(due_at), {now}), 0)
+FROM counted`,
+	}
+}
+
+// countedColumns describes a record in numbers where possible, because the server may have to store
+// and sort the rows. retry_deferred is NULL before the first attempt, and leased is NULL unless the
+// record is processing.
+var countedColumns = `
+	SELECT due_at, CASE WHEN due_at <= {now} THEN 1 ELSE 0 END AS past,
+		CASE WHEN ` + inHeldLane(`<> ''`) + ` THEN 1 ELSE 0 END AS held,
+		CASE WHEN status = 'pending' THEN 1 ELSE 0 END AS pending,
+		CASE WHEN attempts = 0 THEN NULL WHEN last_error_category = 'deferred' THEN 1 ELSE 0 END AS retry_deferred,
+		CASE WHEN status <> 'processing' THEN NULL WHEN leased_until > {now} THEN 1 ELSE 0 END AS leased`
+
+// isSuspended is a condition for the records that wait by design: their tenant or type is paused,
+// or their tenant is throttled.
+var isSuspended = define[countParams]("isSuspended", texts{standard: inHeldLane(`= 'rate_limited'`)})
+
+// inHeldLane returns the condition that the tenant or the type of a record is paused, or that its
+// tenant is held for a reason that passes a comparison. It agrees with [Lane.Held].
+func inHeldLane(reason string) string {
+	overdue := strconv.FormatInt(-probeLimit.Microseconds(), 10)
+	return `{tenant text} IN (SELECT l.tenant_id FROM {lanes} AS l WHERE l.topic = @topic AND l.tenant_id <> ''
+			AND (l.paused_until > {now} OR l.reason ` + reason + ` AND l.held_until > {now + ` + overdue + `}))
+		OR type IN (SELECT l.tenant_id FROM {lanes} AS l WHERE l.topic = @type_lanes AND l.paused_until > {now})`
+}
+
+// waitsAlone defines counted for records without ordering keys, which wait for no other record.
+const waitsAlone = `, counted AS (
+	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
+		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
+	FROM walked
+)`
+
+// The beginning of countByKey, which defines the table walked.
+var (
+	orderedColumns = `
+WITH walked AS (` + countedColumns + `,
+		CASE WHEN dead_at IS NULL THEN 0 ELSE 1 END AS dead, ordering_key, id
+	FROM {table}`
+
+	orderedRecords = orderedColumns + `
+	WHERE topic = @topic AND ` + ordered + ` ORDER BY ordering_key, id`
+
+	mysqlOrderedRecords = orderedColumns + ` FORCE INDEX ({index _order})
+	WHERE topic = @topic AND open_key IS NOT NULL ORDER BY open_key, id`
+)
+
+const (
+	// keyWindow is a record and the earlier ones of its key.
+	keyWindow   = `(PARTITION BY ordering_key ORDER BY id ROWS UNBOUNDED PRECEDING)`
+	namedWindow = ` WINDOW w AS ` + keyWindow
+)
+
+// waitsInOrder defines counted for records with ordering keys, given their window and its
+// declaration. A record waits for the earlier ones of its key. It has been due no longer than the
+// first of them, or it would seem late whenever that one is retried. With max instead of sum and
+// first_value, MySQL's time would grow with the square of a key's backlog.
+func waitsInOrder(window, declaration string) string {
+	return ` LIMIT @limit
+), queued AS (
+	SELECT due_at, past, held, pending, retry_deferred, leased, sum(dead) OVER ` + window + ` AS dead,
+		sum(dead + held + 1 - past) OVER ` + window + ` AS waiting, first_value(due_at) OVER ` + window + ` AS first_due
+	FROM walked` + declaration + `
+), counted AS (
+	SELECT past, held, pending, retry_deferred, leased, dead, CASE WHEN pending = 1 AND waiting = 0
+		THEN CASE WHEN first_due > due_at THEN first_due ELSE due_at END END AS due_at
+	FROM queued
+)`
+}
+
+type recentParams struct {
+	From  int64 // the first ID
+	Limit constant
+	Since any // from dialect.param
+}
+
+// countNewest counts the newest records by topic. It returns the topic, the number of records, and
+// how many of them were sent since a time, have bounced, and were reported as failed.
+var countNewest = define[recentParams]("countNewest", texts{
+	standard: `
+WITH newest AS (SELECT topic, sent_at, report_status FROM {table}{first rows} WHERE id >= @from ORDER BY id DESC LIMIT @limit)
+SELECT topic, count(*), sum(CASE WHEN sent_at > @since THEN 1 ELSE 0 END),
+	sum(CASE WHEN report_status = 'bounced' THEN 1 ELSE 0 END),
+	sum(CASE WHEN report_status = 'failed' THEN 1 ELSE 0 END)
+FROM newest GROUP BY topic`,
+})
+
+// countDeadByTopic counts the records of a query. It returns the topic, and how many of them were
+// rejected, have failed, and block their key.
+var countDeadByTopic = define[subquery]("countDeadByTopic", texts{
+	standard: `
+WITH dead AS (@records)
+SELECT topic, sum(CASE WHEN status = 'rejected' THEN 1 ELSE 0 END),
+	sum(CASE WHEN status = 'failed' THEN 1 ELSE 0 END), sum(CASE WHEN blocks_key THEN 1 ELSE 0 END)
+FROM dead GROUP BY topic`,
+})
+
+// selectRates returns each topic that has a token bucket, and its rate in thousandths of a message
+// per second.
+var selectRates = define[none]("selectRates", texts{
+	standard: `
+WITH r AS (SELECT topic, rate FROM {lanes} WHERE rate > 0) SELECT topic, max(rate) FROM r GROUP BY topic`,
+})

@@ -1,0 +1,132 @@
+package store
+
+type pollParams struct {
+	Topics string // a JSON array
+	Topic  string // only for the statements about one topic
+}
+
+// pollTopics returns the lanes that are not in their normal state, followed by the topics that have
+// work. The last column is 0 for a lane. For a topic, it is 1 if a record without an ordering key
+// is due, plus 2 if a record with one is unfinished and not leased, or blocks its key.
+var pollTopics = define[pollParams]("pollTopics", texts{
+	postgres: postgresTopics + topicsWithWork + postgresIfSmall,
+	sqlite:   sqliteTopics + topicsWithWork,
+
+	// In these subqueries, the server can search an index only for equal values, not for a range.
+	// They therefore read the first or the last record, and compare it outside. MySQL sorts all
+	// records of the topic unless the order begins with the first column of the index. MariaDB
+	// sorts them if it does, and ignores the comment.
+	mysql: mysqlLanesAndTopics + `
+	SELECT r.due_at FROM {table} AS r FORCE INDEX ({claim index})
+	WHERE r.topic = t.topic AND ` + unordered + ` AND (leased_until IS NULL OR leased_until <= {now})
+	ORDER BY /*!80020 r.topic, */ r.due_at, r.id LIMIT 1` + mysqlHasOrdered,
+})
+
+// pollFairTopics is pollTopics for a table with the index by tenant. Except on SQLite, it does not
+// check whether a record is due, because that would take one lookup for each tenant.
+var pollFairTopics = define[pollParams]("pollFairTopics", texts{
+	postgres: postgresTopics + fairTopicsWithWork + postgresIfSmall,
+	sqlite:   sqliteTopics + topicsWithWork,
+
+	mysql: mysqlLanesAndTopics + `
+	SELECT {now} FROM {table} AS r FORCE INDEX ({claim index})
+	WHERE r.topic = t.topic AND ` + unordered + ` LIMIT 1` + mysqlHasOrdered,
+})
+
+// pollTopic is pollTopics for a single topic. A plain parameter makes it a tenth cheaper.
+var pollTopic = define[pollParams]("pollTopic", texts{
+	postgres: postgresTopic + topicsWithWork + postgresIfSmall,
+})
+
+// pollFairTopic is pollFairTopics for a single topic.
+var pollFairTopic = define[pollParams]("pollFairTopic", texts{
+	postgres: postgresTopic + fairTopicsWithWork + postgresIfSmall,
+})
+
+// A poll begins with the table t of its topics. They are JSON, because PostgreSQL would plan a
+// statement with an array again at each call. The WHERE clause makes the planner expect one topic
+// instead of a hundred, for which it might compile the statement.
+const (
+	postgresTopics = `
+WITH t AS MATERIALIZED (
+	SELECT * FROM json_array_elements_text(CAST(@topics AS json)) AS t(text)
+	WHERE /* always true, lowers the estimate */ CAST(text IS NULL AS integer) = 0)`
+
+	postgresTopic = `
+WITH t AS (SELECT CAST(@topic AS text) AS text)`
+
+	sqliteTopics = `
+WITH t AS MATERIALIZED (SELECT value AS text FROM json_each(@topics))`
+)
+
+// topicsWithWork is the main part of pollTopics. The index lookups are scalar subqueries, because
+// an EXISTS may be planned as a join that reads the whole backlog.
+const topicsWithWork = `, w AS MATERIALIZED (SELECT t.text, CASE WHEN (
+	SELECT r.id FROM {table} AS r{if sparse}
+	WHERE r.topic = t.text AND ` + unordered + ` AND due_at <= {now}
+		AND ` + unleased + `
+	ORDER BY r.due_at, r.id LIMIT 1) IS NULL THEN 0 ELSE 1 END` + hasOrdered
+
+// fairTopicsWithWork is the main part of pollFairTopics.
+const fairTopicsWithWork = `, w AS MATERIALIZED (SELECT t.text, CASE WHEN (
+	SELECT r.id FROM {table} AS r{first rows} WHERE r.topic = t.text AND ` + unordered + `
+	ORDER BY r.{tenant}, r.due_at, r.id LIMIT 1) IS NULL THEN 0 ELSE 1 END` + hasOrdered
+
+// unleased selects records without a valid lease, in a form for which PostgreSQL ignores its
+// statistics. If all records were leased at the last ANALYZE, it would read and sort the table.
+const unleased = `coalesce(/* hides the statistics */ leased_until <= {now}, true)`
+
+// hasOrdered looks for work among the records with ordering keys, and ends a poll.
+const hasOrdered = ` + CASE WHEN (
+	SELECT r.id FROM {table} AS r{if sparse} WHERE r.topic = t.text AND ` + ordered + `
+		AND ` + unleased + `
+	ORDER BY r.ordering_key, r.id LIMIT 1) IS NULL THEN 0 ELSE 2 END AS work FROM t)
+SELECT l.*, 0 FROM (SELECT ` + laneColumns + `) AS l
+UNION ALL
+SELECT text, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, work FROM w WHERE work > 0`
+
+// postgresIfSmall adds a row with the work smallTable if the table is under 1 MB. From that size
+// on, the planner prefers the indexes.
+const postgresIfSmall = `
+UNION ALL
+SELECT '', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, -1
+WHERE pg_relation_size('{table}') < 1024 * 1024`
+
+// mysqlLanesAndTopics begins a poll, up to its subquery for the records without ordering keys.
+const mysqlLanesAndTopics = `
+WITH t AS (
+	SELECT topic FROM JSON_TABLE(@topics, '$[*]' COLUMNS (topic varchar(255) CHARACTER SET utf8mb4 PATH '$')) AS t
+)
+SELECT l.*, 0 FROM (SELECT ` + mysqlLaneColumns + `) AS l
+UNION ALL
+SELECT t.topic, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, CASE WHEN (`
+
+// mysqlHasOrdered follows that subquery, looks for records with ordering keys, and ends the poll.
+const mysqlHasOrdered = `) <= {now} THEN 1 ELSE 0 END + CASE WHEN (
+	SELECT r.open_key FROM {table} AS r FORCE INDEX ({index _order})
+	WHERE r.topic = t.topic AND (leased_until IS NULL OR leased_until <= {now})
+	ORDER BY /*!80020 r.topic DESC, */ r.open_key DESC, r.id DESC LIMIT 1) IS NULL THEN 0 ELSE 2 END AS work
+FROM t HAVING work > 0`
+
+type dueParams struct {
+	Topic       string
+	From, Until any // from dialect.param
+}
+
+// selectAnyDue returns the ID of an unleased record without an ordering key that became due in a
+// period, or no row. It reads the index in the same way as a claim.
+var selectAnyDue = define[dueParams]("selectAnyDue", texts{
+	standard: anyDue(""),
+	mysql:    anyDue(" FORCE INDEX ({index _due})"),
+})
+
+func anyDue(hint string) string {
+	return `
+WITH due AS (
+	SELECT id FROM {table}` + hint + `
+	WHERE topic = @topic AND ` + unordered + `
+		AND due_at >= @from AND due_at < @until AND due_at <= {now} AND (leased_until IS NULL OR leased_until <= {now})
+	ORDER BY due_at, id LIMIT 1
+)
+SELECT id FROM due`
+}

@@ -1,0 +1,95 @@
+package store
+
+import "gorm.io/gorm"
+
+// The planner uses a partial index only if the statement implies its predicate. plans_steer.go
+// explains why it must imply no other.
+
+// The predicates of the indexes that a claim uses. A dead record that blocks its ordering key stays
+// in the second index, where it blocks the records behind it.
+const (
+	unordered = `ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL`
+	ordered   = `ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)`
+)
+
+// keyed selects the unfinished records with ordering keys.
+const keyed = `ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL`
+
+// unfinished selects records that have not ended, with or without an ordering key.
+const unfinished = "sent_at IS NULL AND dead_at IS NULL"
+
+// failing selects records that an attempt has failed to send, and that have not ended. Workers of
+// release 0.1 do not clear failing_since when a record ends.
+const failing = "failing_since IS NOT NULL AND " + unfinished
+
+// failed selects the records that ended unsent, except those that were withdrawn: cancelled,
+// replaced, suppressed or redacted. Withdrawn records have blocks_key = false instead of NULL,
+// because an index on status would slow down every claim, and because Redrive resets blocks_key in
+// every release. Earlier releases do not set it, so queries must check status and category as well.
+const failed = "dead_at IS NOT NULL AND blocks_key IS NOT FALSE"
+
+// The conditions below are for queries that GORM builds, and differ between the engines.
+
+// isFailing selects the failing records in the index that has them.
+var isFailing = define[none]("isFailing", texts{
+	standard: failing,
+	mysql:    `external_id IS NULL AND ` + failing,
+})
+
+// isOrdered selects the unfinished records with ordering keys, in the index of ordered claims.
+var isOrdered = define[none]("isOrdered", texts{
+	standard: ordered + ` AND {opaque dead_at IS NULL}`,
+	mysql:    `open_key IS NOT NULL AND dead_at IS NULL`,
+})
+
+// hasOpenKey selects the records of a topic and an ordering key that are unfinished or block it.
+var hasOpenKey = define[positional]("hasOpenKey", texts{
+	standard: ordered + ` AND topic = ? AND ordering_key = ?`,
+	mysql:    `topic = ? AND open_key = ?`,
+})
+
+// hasTenant selects the records of a tenant.
+var hasTenant = define[positional]("hasTenant", texts{
+	standard: `{tenant} = CAST(? AS {tenant type})`,
+	mysql:    `{tenant} = ?`,
+})
+
+// hasID selects the records whose IDs are in a list from dialect.idsParam.
+var hasID = define[positional]("hasID", texts{
+	postgres: `id = ANY(ARRAY(
+	SELECT CAST(t.text AS bigint) FROM json_array_elements_text(CAST(? AS json)) AS t(text)))`,
+	sqlite: `id IN (SELECT CAST(value AS bigint) FROM json_each(?))`,
+	mysql:  `id IN ?`,
+})
+
+// headersObject is the column headers if that is a JSON object, and otherwise NULL.
+var headersObject = define[none]("headersObject", texts{
+	postgres: `CASE WHEN jsonb_typeof(headers) = 'object' THEN headers END`,
+	sqlite:   `CASE WHEN json_valid(headers) AND json_type(headers) = 'object' THEN headers END`,
+	mysql:    `CASE WHEN json_valid(headers) AND json_type(headers) = 'OBJECT' THEN headers END`,
+})
+
+// tableByID is the table, with a hint that forces its primary key.
+var tableByID = define[none]("tableByID", texts{mysql: `{table} FORCE INDEX (PRIMARY)`})
+
+// tableByFailing is the table, with a hint that forces the index of failing records. MariaDB may
+// otherwise read all records of the topic.
+var tableByFailing = define[none]("tableByFailing", texts{
+	mysql: `{table} FORCE INDEX ({index _external})`,
+})
+
+// fromTable makes a query read the table with a hint, if the engine has one.
+func (s *Store) fromTable(query *gorm.DB, hinted statement[none]) *gorm.DB {
+	if !hinted.has(s) {
+		return query
+	}
+	return query.Table(hinted.text(s))
+}
+
+// subquery is the parameter of a statement that reads the result of a query which GORM has built.
+type subquery struct{ Records *gorm.DB }
+
+// countRows returns the number of rows that a query returns.
+var countRows = define[subquery]("countRows", texts{
+	standard: `WITH first AS (@records) SELECT count(*) FROM first`,
+})
