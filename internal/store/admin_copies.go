@@ -15,11 +15,12 @@ import (
 
 var anyRecord = condition{"id > 0", nil}
 
-// personal reports whether the filter names messages or a recipient, so that erasure follows links.
+// personal reports whether the filter names particular messages or a recipient. Only then does
+// erasure also follow the links to their copies.
 func (f Filter) personal() bool { return f.few() || f.MessageID != "" || f.Recipient != "" }
 
-// erasable selects the records from which an erasure starts. A link can lead on from one that has
-// no content.
+// erasable selects the records from which an erasure starts. If it follows links, that includes
+// redacted records, because they can link to a copy that still has its content.
 func (f Filter) erasable() condition {
 	if f.personal() {
 		return anyRecord
@@ -27,11 +28,13 @@ func (f Filter) erasable() condition {
 	return condition{hasContent, nil}
 }
 
-// toErase returns the ids of the selected records and of those that were resent from or as them.
+// toErase returns the IDs of the selected records, and of the originals and copies that SendAgain
+// has linked to them.
 //
-// An erased record has no recipient, so it could not lead another call with this filter to a copy
-// for another address. Such copies are therefore a group of their own, which the caller must finish
-// before the next. While one of them matches busy, its whole chain is left out.
+// A filter for a recipient does not select a copy that was sent to another address. Once the
+// original is redacted, a repeated call could not find that copy any more. Such copies therefore
+// form a first group, which the caller must finish before the second. If one of them matches busy,
+// all records that are linked to it are left out.
 func (s *Store) toErase(db *gorm.DB, f Filter, busy condition) (groups [][]int64, err error) {
 	selected, err := s.idsOf(db, f, f.erasable(), 0)
 	if err != nil {
@@ -50,7 +53,7 @@ func (s *Store) toErase(db *gorm.DB, f Filter, busy condition) (groups [][]int64
 }
 
 // withResent returns ids, in order, with the originals and the copies of SendAgain that they link
-// to. For a filter by idempotency key, it also adds the earlier holders of the key.
+// to. For a filter by idempotency key, it also adds the records that had the key earlier.
 func (s *Store) withResent(db *gorm.DB, f Filter, ids []int64) ([]int64, error) {
 	copied := condition{"copy_id > id", nil}
 	earlier := copied
@@ -129,7 +132,7 @@ func (s *Store) originalKeys(db *gorm.DB, ids []int64) (map[string][]string, err
 	return keys, nil
 }
 
-// among returns a column of those records that have one of the ids and match the terms.
+// among returns a column of those records that have one of the IDs and match the terms.
 func (s *Store) among(
 	db *gorm.DB, ids []int64, column string, terms ...condition,
 ) ([]int64, error) {

@@ -14,11 +14,11 @@ type FailureGroup struct {
 	Topic    string    // their topic
 	Type     string    // their type, or empty
 	Category string    // category of the last failed attempt
-	Code     string    // its code, or empty
+	Code     string    // code of the last failed attempt, or empty
 	Count    int64     // number of records
 	First    time.Time // when the first of them died
 	Last     time.Time // when the last of them died
-	SampleID int64     // one of the newest
+	SampleID int64     // the ID of one of the newest records
 	Capped   bool      // the count stopped at the limit
 }
 
@@ -29,7 +29,7 @@ func (s *Store) Failures(db *gorm.DB, f Filter, limit int) ([]FailureGroup, erro
 		limit = CountLimit
 	}
 	db = session(db)
-	found := map[FailureGroup]*FailureGroup{} // by the fields of their cause
+	found := map[FailureGroup]*FailureGroup{} // the key has only the fields of the cause
 	left := int64(limit)
 	terms := s.conditions(f)
 	err := s.eachFailed(db, f, func(part []condition) (enough bool, err error) {

@@ -7,11 +7,11 @@ import (
 	"gorm.io/gorm"
 )
 
-// The numbers of recent losses from which a topic counts as rejecting.
+// A topic counts as rejecting if its recent results reach one of these thresholds.
 const (
 	manyDefects    = 10 // rejections of a template or a payload, which no recipient can cause
-	manyRejections = 20 // of any kind, if fewer messages were sent
-	manyExpired    = 10 // if fewer than sentPerExpired were sent for each
+	manyRejections = 20 // rejections of any kind, if fewer messages were sent than rejected
+	manyExpired    = 10 // expired messages, unless sentPerExpired were sent for each of them
 	sentPerExpired = 20
 )
 
@@ -52,8 +52,9 @@ func (s *Store) markRejecting(db *gorm.DB, found counts) error {
 	return nil
 }
 
-// recentLosses counts by topic among the newest records that ended unsent, at most limit. Failed
-// ones only count toward the limit, so that it bounds what is read.
+// recentLosses counts the rejected and expired records of the last hour by topic. It reads at most
+// limit dead records, newest first. Failed records are not counted, but use up the limit, so that
+// it bounds the rows that are read.
 func (s *Store) recentLosses(db *gorm.DB, limit int) (map[string]*recentResults, error) {
 	since, err := s.Clock(db, -recentWindow)
 	if err != nil {

@@ -15,9 +15,9 @@ const copyChunk = 100
 
 // SendAgain enqueues a copy of each selected sent record that has none, oldest first. It leaves out
 // messages that have expired or have no content any more. rate is the number of copies that become
-// due per second. With a rate of zero, all are due at once. renew gives a copy its message id.
+// due per second. With a rate of zero, all are due at once. renew gives a copy its message ID.
 //
-// Copies match the filter of their originals, so they are only copied if it names them by id.
+// Copies match the filter of their originals, so they are only copied if it names them by ID.
 func (s *Store) SendAgain(
 	db *gorm.DB, f Filter, rate float64, b Bulk, renew func(r *Row) error,
 ) (int64, error) {
@@ -27,7 +27,9 @@ func (s *Store) SendAgain(
 			"(expires_at IS NULL OR expires_at > " + s.engine.now() + ")", nil,
 	}
 	if f.IDs == nil && f.MessageID == "" {
-		// The heir of a key has a key, and a revised record replaces itself.
+		// This leaves out copies. They have no idempotency key, and their column replaces names
+		// another record. A record that took over a key has that key, and a revised one names
+		// itself.
 		uncopied.sql += " AND (idempotency_key IS NOT NULL OR coalesce(replaces, 0) IN (0, id))"
 	}
 	left, err := s.idsOf(db, f, uncopied, b.Limit)
@@ -50,10 +52,11 @@ func (s *Store) SendAgain(
 	return s.inParts(db, left, copyChunk, 0, b, change)
 }
 
-// copy copies the selected records in tx, and returns their number. renew completes each copy.
+// copy enqueues a copy of each selected record in tx, and returns their number. renew completes
+// each copy.
 //
-// It first gives the records the copy 0, which locks them, so that each has one copy. Nobody else
-// sees the 0.
+// It first sets copy_id to 0, which locks the originals, so that concurrent calls make only one
+// copy. The real IDs replace the zeros before the commit.
 func (s *Store) copy(
 	tx *gorm.DB, terms []condition, renew func(r *Row) error,
 ) (int64, error) {
@@ -86,8 +89,8 @@ func (s *Store) copy(
 	return int64(len(copies)), err
 }
 
-// readCopied returns the ids of the selected records, and rows with their messages. The rows have
-// no idempotency keys and no message ids.
+// readCopied returns the IDs of the selected records, and rows with their messages. The rows have
+// no idempotency keys and no message IDs.
 func (s *Store) readCopied(tx *gorm.DB, terms []condition) (ids []int64, rows []Row, err error) {
 	columns := "id, " + s.tenantText() + ", topic, type, recipient, payload, headers, " +
 		"ordering_key, max_attempts, " + s.engine.exact("expires_at")
@@ -117,13 +120,14 @@ func (s *Store) readCopied(tx *gorm.DB, terms []condition) (ids []int64, rows []
 	return ids, rows, err
 }
 
-// link sets a column of each record to the id of another one.
+// link sets a column of each record to the ID of another one.
 func (s *Store) link(tx *gorm.DB, column string, ids, others []int64) error {
 	return s.where(tx, []condition{s.withIDs(ids)}).
 		UpdateColumns(map[string]any{column: byID(ids, others)}).Error
 }
 
-// byID returns an expression that has a value for each id. Citus misreads "CASE id WHEN".
+// byID returns a CASE expression that yields values[i] for the record ids[i]. It avoids the shorter
+// form "CASE id WHEN", which Citus misreads.
 func byID(ids, values []int64) any {
 	var text strings.Builder
 	text.WriteString("CASE")

@@ -23,12 +23,12 @@ func restAfter(took time.Duration) time.Duration { return min(3*took, maxRest) }
 // firstOf returns the first n ids, or all if there are fewer.
 func firstOf(ids []int64, n int) []int64 { return ids[:min(n, len(ids))] }
 
-// union returns the ids of a and b, in order and without duplicates.
+// union returns the IDs of a and b, in order and without duplicates.
 func union(a, b []int64) []int64 {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// without returns the ids that are not in sorted.
+// without returns the IDs that are not in sorted.
 func without(ids, sorted []int64) []int64 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int64) bool {
 		_, found := slices.BinarySearch(sorted, id)
@@ -53,13 +53,13 @@ const StopGrace = 5 * time.Second
 var ErrUncounted = errors.New("the result of the last chunk is unknown")
 
 // inChunks repeats a step until nothing is left, or until the handle's context ends. The engine may
-// run a step again after an error, so the step must not change the caller's variables. The function
-// that it returns does, and reports whether there is more. It is called once, after the commit.
-// Without the function, nothing is left.
+// run a step again after a conflict, so the step must not change the caller's variables. Instead it
+// returns a function that does so, and that reports whether more is left. That function is called
+// once, after the commit. A nil function means that nothing is left.
 //
-// Between two steps it pauses for three times as long as the step took, at most maxRest. This
-// leaves most of the database's time to the workers. With pauses only as long as the steps, a purge
-// reduced the rate of the workers by a sixth. Steps that only read need no pauses.
+// Between two steps that write, inChunks pauses for three times as long as the step took, at most
+// maxRest. This leaves most of the database's time to the workers. With pauses only as long as the
+// steps, a purge reduces their rate by a sixth.
 func (s *Store) inChunks(
 	db *gorm.DB, kind chunkKind, step func(db *gorm.DB) (committed func() (more bool), err error),
 ) error {

@@ -61,5 +61,5 @@ func decodePlainHeaders(text string) map[string]string {
 	}
 }
 
-// isJust reports whether the text is the sign, with space around it.
+// isJust reports whether text consists of sign and optional white space.
 func isJust(text, sign string) bool { return strings.TrimSpace(text) == sign }

@@ -14,24 +14,25 @@ type Candidate struct {
 	Type        string    // template name or event type
 	OrderingKey string    // empty: none
 	DueAt       time.Time // by the database's clock
-	Failures    int       // attempts in its history, which keeps the last eight
-	// When an unfinished record of its type, and of its tenant, last failed; zero: none has.
+	Failures    int       // the number of failed attempts in its history, at most eight
+	// TypeFailed and TenantFailed say when an attempt last failed among the unfinished records of
+	// the same type, and of the same tenant. They are zero if none has failed.
 	TypeFailed, TenantFailed time.Time
 }
 
 // candidateWindow is how many entries Candidates reads from each claim index.
 const candidateWindow = 10_000
 
-// Candidates returns records of a topic that a claim could take now, not considering held lanes. Of
-// an ordering key, it returns only the first record. In a large backlog, it looks among the newest
-// records, where those that arrived after a broken mailing are.
+// Candidates returns records of a topic that a claim could take now if no lane were held. Of each
+// ordering key, it returns only the first record. In a large backlog it looks among the newest
+// records, because the oldest may all belong to the broken mailing that opened the breaker.
 func (q *Queue) Candidates(ctx context.Context, topic string) ([]Candidate, error) {
 	due := condition{unordered + " AND due_at <= " + q.engine.now(), nil}
 	found, _, err := q.candidates(ctx, topic, "due_at DESC, id DESC", due)
 	if err != nil {
 		return nil, err
 	}
-	first, err := q.keyedCandidates(ctx, topic)
+	first, err := q.orderedCandidates(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -39,9 +40,10 @@ func (q *Queue) Candidates(ctx context.Context, topic string) ([]Candidate, erro
 	return found, q.addLastFailures(ctx, topic, found)
 }
 
-// keyedCandidates reads in the order of the keys, because only that shows which record is the first
-// of its key. If there are too many, it starts at the key of the newest record that has not failed.
-func (q *Queue) keyedCandidates(ctx context.Context, topic string) ([]Candidate, error) {
+// orderedCandidates returns the candidates with ordering keys. It reads in the order of the keys,
+// because only that shows which record is the first of its key. If one window does not cover them
+// all, it reads a second one from the key of the newest record that has not failed.
+func (q *Queue) orderedCandidates(ctx context.Context, topic string) ([]Candidate, error) {
 	key := q.engine.openKey()
 	open := condition{ordered + " AND " + key + " IS NOT NULL", nil}
 	found, more, err := q.candidates(ctx, topic, key+", id", open)
@@ -49,7 +51,7 @@ func (q *Queue) keyedCandidates(ctx context.Context, topic string) ([]Candidate,
 		return found, err
 	}
 	var newest []string
-	untried := keyed + " AND failing_since IS NULL AND due_at <= " + q.engine.now()
+	untried := unfinishedOrdered + " AND failing_since IS NULL AND due_at <= " + q.engine.now()
 	err = q.where(q.session(ctx), []condition{{"topic = ?", []any{topic}}, open, {untried, nil}}).
 		Order("due_at DESC").Limit(1).Pluck("ordering_key", &newest).Error
 	if err != nil || len(newest) == 0 {

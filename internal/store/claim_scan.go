@@ -13,12 +13,12 @@ import (
 // claimRow scans the rows of a claim. Every column has a scanner, because database/sql would use
 // reflection for other types, or copy bytes once more.
 type claimRow struct {
-	most    int64   // bytes of payloads, after which they are left unread; zero: no limit
-	read    int64   // bytes so far
-	row     Claim   // the present row
-	into    []any   // the scanners of its columns, and those of further columns
-	history []byte  // of the present row
-	block   []Claim // the next claims are allocated together
+	most    int64   // payloads beyond this total size are left unread; zero: no limit
+	read    int64   // the total size of the payloads so far
+	row     Claim   // receives the current row
+	into    []any   // the scanners of all columns
+	history []byte  // the history of the current row
+	block   []Claim // room for the next claims, which saves allocations
 }
 
 // scan reads a row. Further columns are scanned into others, which are the same for all rows.
@@ -48,8 +48,8 @@ func (r *claimRow) columns() []any {
 	}
 }
 
-// payload reads the payload, unless it is too much. The first one is always read, so that a claim
-// can deliver any message.
+// payload reads the payload, unless it would exceed the limit in most. The first payload is always
+// read, so that a message of any size can be delivered.
 func (r *claimRow) payload(v any) error {
 	c := &r.row
 	payload := bytesOf(v)
@@ -89,7 +89,8 @@ func (r *claimRow) readHistory(v any) error {
 	return nil
 }
 
-// lastFailure reads the time of the claim, which is NULL unless the record has a history.
+// lastFailure scans the column with the time of the claim, and sets LastFailure from the history.
+// That column is NULL unless the record has a history.
 func (r *claimRow) lastFailure(v any) error {
 	var now storedTime
 	err := now.Scan(v)
@@ -115,7 +116,8 @@ func failuresOf(history []byte) (failures []pastFailure) {
 	return failures
 }
 
-// scanner reads a value of a driver. It must not keep its bytes.
+// scanner is a function that scans a column. It must copy any bytes that it keeps, because the
+// driver reuses them.
 type scanner func(v any) error
 
 // Scan implements sql.Scanner. It does nothing for NULL.

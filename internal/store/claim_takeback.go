@@ -10,9 +10,9 @@ import (
 // takeBackWithin is how many records TakeBack reads at most, so that it stays short.
 const takeBackWithin = 10_000
 
-// TakeBack releases the leases of a claim whose answer has not arrived, as if it had never been
-// made, and returns their number. r is the request of that claim, and ordered says that it was made
-// by ClaimOrdered. There are none if the database has not committed the claim.
+// TakeBack releases the leases of a claim whose response was lost, and returns their number. The
+// attempts are refunded. r is the request of that claim, and ordered says whether it was made by
+// ClaimOrdered. If the database has not committed the claim, there is nothing to release.
 func (q *Queue) TakeBack(ctx context.Context, r ClaimRequest, ordered bool) (int, error) {
 	db := q.session(ctx)
 	near := q.where(db, q.reads(r, ordered)).Select("id, lease_token").
@@ -33,7 +33,7 @@ func (q *Queue) TakeBack(ctx context.Context, r ClaimRequest, ordered bool) (int
 	return len(written), err
 }
 
-// reads returns the terms of the records that a claim may have read.
+// reads returns the conditions for the part of an index that a claim has read.
 func (s *Store) reads(r ClaimRequest, ordered bool) []condition {
 	topic := condition{"topic = ?", []any{r.Topic}}
 	if ordered {

@@ -13,8 +13,8 @@ import (
 )
 
 // mysql is the engine for MySQL 8.0.20 and MariaDB 10.6, or later. Times are in UTC and are passed
-// as texts, so that neither the time zone of the session nor the driver's options parseTime and loc
-// matter.
+// as strings, so that neither the time zone of the session nor the driver's options parseTime and
+// loc matter.
 //
 // An UPDATE cannot return rows, so the outbox's own writes are short transactions of two
 // statements. They are READ COMMITTED: under the default level, a claim would lock the gaps into
@@ -45,19 +45,19 @@ func (mysql) idType() string { return "identity" }
 
 func (mysql) schemas() bool { return true }
 
-// columnType returns texts as varchar, which is short enough for an index. JSON is stored as text,
+// columnType stores strings as varchar, which is short enough for an index. It stores JSON as text,
 // because MySQL's own type rounds large numbers.
 func (mysql) columnType(c column) string {
 	switch {
-	case c.typ == "jsonb" && c.name == "": // CAST does not accept longtext
+	case c.typ == "jsonb" && c.name == "": // for a CAST, which does not accept longtext
 		return "char"
-	case c.typ == "text" && c.name == "": // outside a table, which would set the character set
+	case c.typ == "text" && c.name == "": // no table supplies the character set
 		return "varchar(255) CHARACTER SET utf8mb4"
 	case c.name == "recipient", c.name == "last_error_text":
 		return "varchar(2000)"
 	case c == callColumn: // too long for a varchar, and in no index
 		return "text"
-	case c.name == "ordering_key": // the limit of a key; with more, an index would be too long
+	case c.name == "ordering_key": // a longer column would make its indexes too long
 		return "varchar(200)"
 	}
 	return cmp.Or(mysqlTypes[c.typ], c.typ)
@@ -78,7 +78,8 @@ func (mysql) param(t time.Time) any {
 
 func (mysql) idsParam(ids []int64) any { return gorm.Expr(idList(ids)) }
 
-// idList returns ids as an SQL list, because the number of parameters is limited.
+// idList returns IDs as an SQL list such as (1,2,3). They are not parameters, because a statement
+// can have only so many.
 func idList(ids []int64) string {
 	list := make([]byte, 0, 10*len(ids)+2)
 	for _, id := range ids {
@@ -145,7 +146,7 @@ func (m mysql) takeTokens(
 	return granted, err
 }
 
-// lock finds the records first and then locks them by id. Locking a range would block inserts into
+// lock finds the records first and then locks them by ID. Locking a range would block inserts into
 // it until the caller's transaction ends.
 func (mysql) lock(s *Store, query *gorm.DB) (ids []int64, err error) {
 	err = query.Session(&gorm.Session{}).Pluck("id", &ids).Error

@@ -12,12 +12,12 @@ func (m mysql) claim(c claiming, st statement[claimParams]) ([]*Claim, error) {
 	return m.lockAndLease(c, func(c claiming) ([]*Claim, error) { return c.scan(st) })
 }
 
-// lockAndLease runs the transaction of a claim: lock returns locked records, which are then leased
-// or closed.
+// lockAndLease runs the transaction of a claim. The function lock locks records and returns them,
+// and lockAndLease then leases or closes each one.
 //
-// A node of a cluster can end a transaction whose locks another node needs. If the driver does not
-// learn of it, the next statement runs without a transaction. It then finds fewer records, and the
-// claim is repeated.
+// A node of a cluster can abort a transaction whose locks another node needs. If the driver does
+// not notice, the next statement runs without a transaction and may lease fewer records than were
+// locked. The whole claim is then repeated.
 func (m mysql) lockAndLease(
 	c claiming, lock func(claiming) ([]*Claim, error),
 ) (claims []*Claim, err error) {

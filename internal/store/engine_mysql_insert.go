@@ -10,10 +10,12 @@ import (
 	"github.com/gorm-outbox/outbox/internal/dbconn"
 )
 
-// mysqlBeyondSnapshot ends a SELECT that reads what was committed after its transaction began.
+// mysqlBeyondSnapshot is the suffix with which a SELECT also sees the rows that were committed
+// after its transaction began.
 const mysqlBeyondSnapshot = ` LOCK IN SHARE MODE`
 
-// compareKeys uses the order of the index, because a taken key also locks the gap before it.
+// compareKeys follows the order of the index of keys, because an insert that finds its key taken
+// also locks the gap before that key.
 func (mysql) compareKeys(a, b *Row) int {
 	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Key, b.Key))
 }
@@ -28,10 +30,10 @@ func (mysql) compareKeys(a, b *Row) int {
 func (m mysql) insert(
 	s *Store, tx direct, rows []Row, inserted []Inserted,
 ) (missing []Row, err error) {
-	keyed := slices.ContainsFunc(rows, func(r Row) bool { return r.Key != "" })
-	if keyed && !rows[0].raced && rows[0].replaces == 0 {
+	hasKeys := slices.ContainsFunc(rows, func(r Row) bool { return r.Key != "" })
+	if hasKeys && !rows[0].raced && rows[0].replaces == 0 {
 		if r := rows[0]; len(rows) == 1 {
-			rows, err = s.readHolders(
+			rows, err = s.readOwners(
 				tx, rows, inserted, peekKeyOwner.text(s), r.N, r.Tenant, r.Key,
 			)
 		} else {
@@ -42,17 +44,17 @@ func (m mysql) insert(
 		}
 	}
 	statement := insertMany.text(s)
-	if keyed && len(rows) > 1 {
+	if hasKeys && len(rows) > 1 {
 		statement = insertManyWithKeys.text(s)
 	}
 	ids, err := m.insertAll(s, tx, statement, rows)
-	if keyed && len(rows) == 1 && dbconn.MySQLNumber(err) == dbconn.MySQLDuplicateKey {
+	if hasKeys && len(rows) == 1 && dbconn.MySQLNumber(err) == dbconn.MySQLDuplicateKey {
 		return rows, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if keyed && len(rows) > 1 {
+	if hasKeys && len(rows) > 1 {
 		written := s.writtenBetween(slices.Min(ids), slices.Max(ids), rows)
 		return readWritten(tx, rows, inserted, written.sql, written.args)
 	}
@@ -71,7 +73,7 @@ func (s *Store) writtenBetween(first, last int64, rows []Row) condition {
 	return condition{selectInserted.text(s), []any{first, last}}
 }
 
-// insertAll inserts the rows and returns the ids that they can have. The ids of one statement have
+// insertAll inserts the rows and returns the IDs that they can have. The ids of one statement have
 // a constant distance.
 func (m mysql) insertAll(
 	s *Store, tx direct, statement string, rows []Row,
@@ -93,7 +95,7 @@ func (m mysql) insertAll(
 	return s.insertedIDs(tx, rows, result)
 }
 
-// insertedIDs returns the ids of the rows of one INSERT.
+// insertedIDs returns the IDs of the rows of one INSERT.
 func (s *Store) insertedIDs(tx direct, rows []Row, result sql.Result) ([]int64, error) {
 	first, err := result.LastInsertId()
 	distance := int64(1)
@@ -111,7 +113,7 @@ func (s *Store) insertedIDs(tx direct, rows []Row, result sql.Result) ([]int64, 
 	return ids, err
 }
 
-// nullID returns the id, or NULL for zero.
+// nullID returns the ID, or NULL for zero.
 func nullID(id int64) any {
 	if id == 0 {
 		return nil
@@ -119,7 +121,7 @@ func nullID(id int64) any {
 	return id
 }
 
-// allocateIDs inserts blank rows and deletes them. The server does not use their ids again.
+// allocateIDs inserts blank rows and deletes them. The server does not use their IDs again.
 //
 // The deleted rows stay in the index until the transaction has ended, and the messages take their
 // places. After a rollback to a savepoint, or of a row whose key is taken, MySQL would keep the gap

@@ -8,16 +8,18 @@ import (
 )
 
 // MySQL lets a statement wait for a table lock for a year, and does not notice that its client has
-// given up. While a backup holds LOCK TABLES, every write that a processor repeats would leave a
-// connection behind, until the server has none left. So these writes tell the server their
+// given up. While a backup has locked the tables, every write that a processor repeats would leave
+// a connection behind, until the server has none left. These writes therefore tell the server their
 // deadline. MariaDB ends such a wait by itself.
 const (
-	// These are additions to mysqlEndSoon and mysqlEndAsBefore.
+	// mysqlWaitLess and mysqlWaitAsBefore extend mysqlEndSoon and mysqlEndAsBefore, so that they
+	// also set and restore the time that a statement waits for a table lock.
 	mysqlWaitLess = `, @outbox_wait = @@lock_wait_timeout,
 	SESSION lock_wait_timeout = CAST(least(@@lock_wait_timeout, %d) AS UNSIGNED)`
 	mysqlWaitAsBefore = `, lock_wait_timeout = @outbox_wait`
 
-	// mysqlWaitLessOnce is for a statement outside the transactions of mysqlTransaction.
+	// mysqlWaitLessOnce is a hint that limits this time for a single statement, outside the
+	// transactions of mysqlTransaction.
 	mysqlWaitLessOnce = `/*+ SET_VAR(lock_wait_timeout=%d) */`
 )
 

@@ -8,10 +8,10 @@ import (
 	"gorm.io/gorm"
 )
 
-// record never waits for a lock while it holds another. InnoDB keeps the lock of a record that does
-// not match, so a transaction that calls Cancel or Revise can hold records that are in flight. If
-// both then waited for each other, the server would roll back the smaller transaction, which is
-// usually the application's.
+// record writes outcomes, and never waits for one lock while it has another. InnoDB keeps the lock
+// of a record that does not match, so a transaction that calls Cancel or Revise can have locks on
+// records that are in flight. If both waited for each other, the server would roll back the smaller
+// transaction, which is usually the application's.
 func (m mysql) record(
 	s *Store, db *gorm.DB, how outcomeWrite, outcomes []Outcome,
 ) (ids []int64, err error) {
@@ -69,8 +69,9 @@ func (m mysql) lockAndRecord(
 var errSomeLost = errors.New("some records did not match")
 
 // recordSent writes outcomes that are all justSent, in half the time of the usual statements, and
-// returns their ids in order. It skips locked records, except a single one, for which it can wait.
-// The server returns only the number of changed records, so it writes none if a lease is lost.
+// returns their IDs in order. It skips locked records, unless there is only one outcome. The server
+// reports only how many records have changed, so if any has lost its lease, recordSent rolls back
+// and returns no IDs.
 func (m mysql) recordSent(
 	s *Store, db *gorm.DB, how outcomeWrite, outcomes []Outcome,
 ) (ids []int64, err error) {
@@ -79,7 +80,7 @@ func (m mysql) recordSent(
 		all[i] = o.ID
 	}
 	if all = union(all, nil); len(all) < len(outcomes) {
-		return nil, nil // two claims of one record, and only the token tells whose result counts
+		return nil, nil // one record has two outcomes, and only the token tells which counts
 	}
 	err = m.chunk(db, func(tx *gorm.DB) (err error) {
 		if ids = all; len(all) > 1 {
@@ -108,7 +109,7 @@ func (m mysql) recordSent(
 	return ids, nil
 }
 
-// mysqlFence returns a condition that pairs each token of the outcomes with its ids.
+// mysqlFence returns a condition that pairs each token of the outcomes with its IDs.
 func mysqlFence(outcomes []Outcome) any {
 	byToken := map[string][]int64{}
 	for _, o := range outcomes {
@@ -123,9 +124,9 @@ func mysqlFence(outcomes []Outcome) any {
 	return gorm.Expr(strings.Join(fence, " OR "), tokens...)
 }
 
-// mysqlExternalID returns an expression for the external id that the outcomes have for a record, or
-// NULL. INTERVAL finds the position of the record by a binary search, where CASE would compare each
-// record with each outcome.
+// mysqlExternalID returns an expression that yields the provider's ID for each record, or NULL if
+// no outcome has one. The function INTERVAL finds a record by a binary search, whereas CASE would
+// compare each record with each outcome.
 func mysqlExternalID(outcomes []Outcome) any {
 	if !slices.ContainsFunc(outcomes, func(o Outcome) bool { return o.External != nil }) {
 		return nil

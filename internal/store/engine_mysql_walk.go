@@ -10,12 +10,12 @@ import (
 // MySQL cannot find the first records of each ordering key or tenant in one statement. A walking
 // claim therefore reads its index in parts, and picks the records here.
 
-// claimOrdered locks the first record of each key, and then the other records of the keys where it
-// succeeded. If two claims meet at a key, one of them therefore gets it.
+// claimOrdered locks the first record of each key, and then the other records of the keys where
+// that succeeded. If two claims meet at a key, one of them therefore gets it.
 //
-// Between the walk and the lock, another claim may have taken a record that was committed late and
-// is in front of the locked one. The check finds such records. No claim can take one later, because
-// it would have to lock the same record.
+// Between the walk and the lock, a record that was committed late may have appeared in front of the
+// locked one, and another claim may have taken it. confirmHeads drops such keys. No claim can take
+// such a record afterwards, because it would have to lock the same record as this one.
 func (m mysql) claimOrdered(c claiming) (claims []*Claim, next string, err error) {
 	claims, err = m.lockAndLease(c, func(c claiming) ([]*Claim, error) {
 		keys, following, err := walk(c, when(c.Keys == nil, readKeys, readSomeKeys),
@@ -88,9 +88,9 @@ func lockRuns(r claiming, groups []group) (claims []*Claim, err error) {
 	return claims, err
 }
 
-// addScheduled adds the records that could not be locked but that no claim has, because they are
-// not due yet or have just been withdrawn. A key that keeps being replaced always has one, which
-// must not hold up the due records before it.
+// addScheduled adds the records that could not be locked but that no other claim can have, because
+// they are not due yet or have just been withdrawn. If an application keeps replacing the message
+// of a key, one such record is always locked, and it must not delay the due records before it.
 func addScheduled(r claiming, locked map[int64]candidate) error {
 	r.ids = slices.DeleteFunc(slices.Clone(r.ids), func(id int64) bool {
 		return locked[id].Claim != nil
@@ -119,11 +119,12 @@ func freeRun(locked map[int64]candidate, ids []int64, limit int) (run []*Claim) 
 	return run
 }
 
-// leastShare is the lowest limit for the records of a tenant in a large claim, because a statement
-// for each record would be slow. In a small claim it is a tenth of the claim.
+// leastShare is the smallest share of a tenant in a large claim, because each tenant can need its
+// own statement, and one for each record would be slow. In a small claim, the smallest share is a
+// tenth of the claim.
 const leastShare = 10
 
-// claimFair locks the records of small tenants by id. A tenant with more records than its share has
+// claimFair locks the records of small tenants by ID. A tenant with more records than its share has
 // a statement of its own, which skips the records that other workers have claimed.
 func (m mysql) claimFair(c claiming) (claims []*Claim, next string, err error) {
 	c.Run = max(c.Run, min(c.Limit/10, leastShare))
@@ -158,27 +159,28 @@ type group struct {
 	ids  []int64 // in the order of the index
 	more bool    // the index may have further records
 
-	later int // records behind ids that are not due; only for tenants
+	later int // how many records after those in ids are not due; only for tenants
 }
 
-// A claim ends after maxReads parts or maxWalked records, so that it stays short if many keys are
-// blocked. A part has at most maxPart records, or as many as the claim can take.
+// A claim reads at most maxReads parts of the index and maxWalked records, so that it stays short
+// if many keys are blocked. A part has at most maxPart records, unless the claim's limit is higher.
 const (
 	maxReads  = 100
 	maxWalked = 20_000
 	maxPart   = 1000
 )
 
-// manyLater is the number of records that are not due from which skipping the rest of a tenant is
-// worth a statement. A paused type or a scheduled campaign leaves that many in each tenant.
+// manyLater decides when a walk skips the rest of a tenant. Once it has read this many records of
+// the tenant that are not due, a further statement is cheaper than reading on. A paused type or a
+// scheduled campaign leaves many such records in each tenant.
 const manyLater = 50
 
-// walk returns groups with enough records for a claim, beginning with c.After. next is the group
-// after them, or empty at the end of the index. window is the maximum number of records per group.
-// Free selects the groups of a part from which a claim can take records.
+// walk reads the index from c.After on, and returns groups with enough records for a claim. next is
+// the name of the following group, or empty at the end of the index. A group has at most window
+// records. The function free selects the groups from which the claim can take records.
 //
-// A part has records of many groups. If it has those of a single one, the next part is short,
-// because the following groups are probably as large.
+// The walk reads the index in parts. If a single group fills a part, the next part is short,
+// because the following groups are probably large too.
 func walk(
 	c claiming, st statement[claimParams], window int, free func(part []group) ([]group, error),
 ) (groups []group, next string, err error) {
@@ -247,7 +249,7 @@ func (g group) first(n int) group {
 	return g
 }
 
-// readGroups reads a part of an index. The statement returns the name of the group and the id of
+// readGroups reads a part of an index. The statement returns the name of the group and the ID of
 // each record, or NULL for a record that is not due.
 func readGroups(tx *gorm.DB, part bound) (groups []group, read int, err error) {
 	err = part.query(tx, func(rows *sql.Rows) error {

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// array builds an array literal of PostgreSQL. It is passed as a text, which every driver and
+// array builds an array literal of PostgreSQL. It is passed as a string, which every driver and
 // protocol supports, and the server parses it in half the time of JSON.
 type array struct {
 	literal []byte
-	nulls   int // behind the literal; they are written only if the array has any value
+	nulls   int // NULLs that follow the literal, and that the next value will write out
 }
 
 // separate prepares the literal for the next value.
@@ -25,7 +25,7 @@ func (a *array) writeNulls() {
 	}
 }
 
-// text appends a quoted text.
+// text appends a quoted string.
 func (a *array) text(s string) {
 	a.separate()
 	if strings.Contains(s, `"`) || strings.Contains(s, `\`) {
@@ -36,7 +36,7 @@ func (a *array) text(s string) {
 
 var escapeElement = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 
-// textUnless appends a text, or NULL if it is the usual one.
+// textUnless appends s, or NULL if s equals usual.
 func (a *array) textUnless(s, usual string) {
 	if s == usual {
 		a.null()
@@ -45,7 +45,7 @@ func (a *array) textUnless(s, usual string) {
 	}
 }
 
-// numberUnless appends a number, or NULL if it is the usual one.
+// numberUnless appends n, or NULL if n equals usual.
 func (a *array) numberUnless(n, usual int64) {
 	if n == usual {
 		a.null()
@@ -80,9 +80,10 @@ func (a array) param() any {
 	return "{" + string(a.literal[1:]) + "}"
 }
 
-// messageArrays is the rowParams of PostgreSQL. It returns values of the first row, the payloads,
-// and an array for each other column. Most rows of a call have the values of the first. These are
-// NULL, so that most arrays are not sent at all.
+// messageArrays returns the parameters of PostgreSQL's insert of many rows: some values of the
+// first row, the payloads, and an array for each other column. A value that equals that of the
+// first row is NULL in its array. Most rows of a call are alike, so most arrays have no values and
+// are not sent.
 func messageArrays(rows []Row) ([]any, error) {
 	first := &rows[0]
 	var columns messageColumns

@@ -11,7 +11,7 @@ import (
 )
 
 // isUnsharded reports whether a gate leads to a keyspace that is like any other MySQL: it has one
-// shard, and the outbox takes no ids from a sequence. If in doubt it reports false, because the
+// shard, and the outbox takes no IDs from a sequence. If in doubt it reports false, because the
 // statements for MySQL would let a transaction cross shards.
 //
 // target is the name of the database, such as "shop", "shop@primary" or "@primary". Without a

@@ -10,7 +10,8 @@ import (
 	"gorm.io/gorm"
 )
 
-// session returns the outbox's own handle on db, with the same context.
+// session returns a handle with the connection and the context of db, but without the caller's
+// conditions and settings.
 func session(db *gorm.DB) *gorm.DB { return dbconn.Session(db.Statement.Context, db) }
 
 // collect runs a statement and calls scan for each row. Outside a transaction, it also discards the
@@ -76,7 +77,7 @@ func (d direct) exec(statement string, args ...any) (changed int64, err error) {
 	return result.RowsAffected()
 }
 
-// null returns nil, which is NULL in SQL, for an empty text.
+// null returns nil, which is NULL in SQL, for an empty string.
 func null(s string) any {
 	if s == "" {
 		return nil

@@ -10,8 +10,8 @@ import (
 // Address describes the spellings of an email address or a phone number. SQL cannot parse them, so
 // the conditions of a filter with an Address select only candidates; see Store.confirm.
 type Address struct {
-	Patterns [][]string                  // each spelling contains the strings of one, in order
-	Same     func(recipient string) bool // whether a candidate is a spelling
+	Patterns [][]string                  // a spelling has all strings of one pattern, in order
+	Same     func(recipient string) bool // reports whether a candidate is really a spelling
 }
 
 // escapeLike escapes the wildcards of a pattern.
@@ -33,7 +33,9 @@ func addressedTo(recipient string, a *Address) condition {
 	return to
 }
 
-// confirm narrows terms, which include the conditions of f, to the records that f really selects.
+// confirm reads the candidates that terms select, checks their recipients in Go, and returns a
+// condition with the IDs of those that really match f. Without an Address, it returns terms as they
+// are.
 func (s *Store) confirm(db *gorm.DB, f Filter, terms []condition) ([]condition, error) {
 	if f.Address == nil {
 		return terms, nil

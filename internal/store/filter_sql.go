@@ -12,8 +12,8 @@ const (
 	ordered   = `ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)`
 )
 
-// keyed selects the unfinished records with ordering keys.
-const keyed = `ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL`
+// unfinishedOrdered selects the unfinished records with ordering keys.
+const unfinishedOrdered = `ordering_key IS NOT NULL AND sent_at IS NULL AND dead_at IS NULL`
 
 // unfinished selects records that have not ended, with or without an ordering key.
 const unfinished = "sent_at IS NULL AND dead_at IS NULL"
@@ -23,9 +23,10 @@ const unfinished = "sent_at IS NULL AND dead_at IS NULL"
 const failing = "failing_since IS NOT NULL AND " + unfinished
 
 // failed selects the records that ended unsent, except those that were withdrawn: cancelled,
-// replaced, suppressed or redacted. Withdrawn records have blocks_key = false instead of NULL,
-// because an index on status would slow down every claim, and because Redrive resets blocks_key in
-// every release. Earlier releases do not set it, so queries must check status and category as well.
+// replaced, suppressed or redacted. A withdrawn record is marked with blocks_key = false instead of
+// NULL. That column serves as the mark because an index on status would slow down every claim, and
+// because every release's Redrive resets it. Earlier releases did not set the mark, so queries must
+// also check the status and the category.
 const failed = "dead_at IS NOT NULL AND blocks_key IS NOT FALSE"
 
 // The conditions below are for queries that GORM builds, and differ between the engines.

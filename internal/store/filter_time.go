@@ -6,12 +6,12 @@ import (
 	"gorm.io/gorm"
 )
 
-// idSlack is more than the times of records can deviate from the order of their ids. A record has
-// the time at which its call began, but gets its id later in the call.
+// idSlack is a margin for converting times into IDs. A record has the time at which its Enqueue
+// call began, but gets its ID later in that call, so the two orders differ slightly.
 const idSlack = time.Hour
 
-// firstSince returns the id of the first record that was enqueued at t or later. It does a binary
-// search over the ids, because the time is not indexed and ids are assigned in the order of
+// firstSince returns the ID of the first record that was enqueued at t or later. It does a binary
+// search over the IDs, because the time is not indexed and IDs are assigned in the order of
 // enqueue. Transactions overlap, so the result is not exact.
 func (s *Store) firstSince(db *gorm.DB, t time.Time) (int64, error) {
 	db = session(db)

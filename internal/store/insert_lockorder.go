@@ -5,14 +5,13 @@ import (
 	"slices"
 )
 
-// inLockOrder returns the rows in the order in which their keys must be locked. The order is the
-// same for every Insert: two of them that lock the same keys in opposite orders would deadlock. It
-// covers all rows, not only those of one statement.
+// inLockOrder returns the rows in the order in which their idempotency keys must be locked. Two
+// calls that lock the same keys in opposite orders would deadlock, so every call uses the same
+// order, across all its statements. An engine with a single writer needs no order.
 //
-// Rows that have to be sorted get their ids and the current time first, so that ids and due
-// times still follow the order of the rows. This takes one more statement. Rows that are already in
-// order do not need it, unless their message ids may not tell them apart; see chunkLen. Nor
-// does an engine with a single writer, where no deadlock is possible.
+// Before it sorts rows, it reserves their IDs and reads the time, so that IDs and due times still
+// follow the order of the messages. That takes one more statement. Rows that are already sorted
+// skip it, unless their message IDs may not be unique; see chunkLen.
 func (s *Store) inLockOrder(tx direct, rows []Row) ([]Row, error) {
 	shared := len(rows) > 1 && slices.ContainsFunc(rows, func(r Row) bool { return r.SharedID })
 	if s.engine.singleWriter() || !shared && s.inOrderOfKeys(rows) {

@@ -8,16 +8,16 @@ import (
 	"gorm.io/gorm"
 )
 
-// A lapsed record is cancelled or expired. Its message will never be sent, and nothing can revive
-// it. The record keeps its idempotency key until another message needs the key.
+// The message of a cancelled or expired record will never be sent, and nothing can revive it. Its
+// idempotency key is therefore reusable. The record keeps the key until another message needs it.
 
-// lapsed reports whether the record that holds the key has lapsed.
-func (i *Inserted) lapsed() bool {
+// keyIsReusable reports whether the record that owns the key is cancelled or expired.
+func (i *Inserted) keyIsReusable() bool {
 	return i.Status == policy.StatusCancelled || i.Status == policy.StatusExpired
 }
 
-// KeyHeld reports whether a record that has not lapsed holds a tenant's idempotency key.
-func (s *Store) KeyHeld(tx *gorm.DB, tenant, key string) (bool, error) {
+// KeyTaken reports whether a tenant's idempotency key belongs to a record and is not reusable.
+func (s *Store) KeyTaken(tx *gorm.DB, tenant, key string) (bool, error) {
 	n, err := s.countAtMost(tx, []condition{
 		s.ofTenant(tenant),
 		{"idempotency_key = ? AND status NOT IN ('cancelled', 'expired')", []any{key}},
@@ -25,13 +25,13 @@ func (s *Store) KeyHeld(tx *gorm.DB, tenant, key string) (bool, error) {
 	return n > 0, err
 }
 
-// takeOver inserts a row whose key belongs to a lapsed record. The record loses the key in the same
-// transaction, so a rollback restores it. Another transaction that needs the key waits for this
-// one, and then finds the new record.
+// takeOver inserts a row whose key belongs to a cancelled or expired record. The record loses the
+// key in the same transaction, so a rollback restores it. Another transaction that needs the key
+// waits for this one, and then finds the new record.
 func (s *Store) takeOver(tx direct, r Row, inserted []Inserted) error {
 	for range insertTries {
-		holder := inserted[r.N].ID
-		released, err := s.releaseKey(tx, holder, r.Tenant)
+		owner := inserted[r.N].ID
+		released, err := s.releaseKey(tx, owner, r.Tenant)
 		if err != nil {
 			return err
 		}
@@ -40,13 +40,13 @@ func (s *Store) takeOver(tx direct, r Row, inserted []Inserted) error {
 			heir := r
 			heir.id = 0
 			heir.now = time.Time{}
-			heir.replaces = holder
+			heir.replaces = owner
 			_, err = s.engine.insert(s, tx, []Row{heir}, inserted)
 		} else { // another transaction took the key over, or the record was deleted
 			r.raced = true
 			err = s.insert(tx, []Row{r}, inserted)
 		}
-		if err != nil || inserted[r.N].ID != 0 && !inserted[r.N].lapsed() {
+		if err != nil || inserted[r.N].ID != 0 && !inserted[r.N].keyIsReusable() {
 			return err
 		}
 	}
@@ -56,7 +56,7 @@ func (s *Store) takeOver(tx direct, r Row, inserted []Inserted) error {
 	)
 }
 
-// releaseKey removes the key from a lapsed record, and reports whether the record still had it.
+// releaseKey removes a reusable key from its record, and reports whether the record still had it.
 func (s *Store) releaseKey(tx direct, id int64, tenant string) (released bool, err error) {
 	changed, err := tx.exec(clearKey.text(s), id, tenant)
 	return changed > 0, err

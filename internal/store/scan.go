@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// textOf, bytesOf and numberOf convert values of drivers. A driver may return a text as bytes, and
-// a computed number as a text.
+// textOf, bytesOf and numberOf convert the values that drivers return. A driver may return a string
+// as bytes, and a computed number as a string.
 func textOf(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -46,12 +46,12 @@ func numberOf(v any) (int64, error) {
 	}
 }
 
-// textTime is the layout of times that are returned as texts. They are in UTC and can have any
+// textTime is the layout of times that are returned as strings. They are in UTC and can have any
 // number of decimals.
 const textTime = "2006-01-02 15:04:05"
 
-// instant scans a timestamp. NULL becomes the zero time. Drivers of SQLite return a text if they do
-// not know the column's type, and MySQL's statements return texts.
+// instant scans a timestamp. NULL becomes the zero time. Drivers of SQLite return a string if they
+// do not know the column's type, and the statements for MySQL return strings.
 type instant struct{ time.Time }
 
 // Scan implements sql.Scanner.
@@ -71,8 +71,8 @@ func (i *instant) Scan(v any) (err error) {
 	return err
 }
 
-// storedTime scans a time from a record. It is zero for what is not a time or has no JSON form,
-// such as 'infinity' or '0000-00-00'.
+// storedTime scans a time column of a record. It is zero if the value is not a time or cannot be
+// encoded in JSON, such as 'infinity' or '0000-00-00'.
 type storedTime struct{ instant }
 
 // Scan implements sql.Scanner. It never fails.

@@ -11,7 +11,7 @@ import (
 )
 
 // defect is a fault of the table that a migration cannot repair. Its kind is "id" if the table
-// generates no ids. Otherwise a name that the outbox needs is taken, so that CREATE IF NOT EXISTS
+// generates no IDs. Otherwise a name that the outbox needs is taken, so that CREATE IF NOT EXISTS
 // does nothing: by an "INDEX" or a "TRIGGER" of another table, or by a "relation" such as a table.
 type defect struct{ kind, name, table string }
 
@@ -62,7 +62,7 @@ func (s *Store) readDefects(db *gorm.DB, names []string) ([]string, error) {
 	return describeDefects(all), nil
 }
 
-// describeDefects returns one text for each cause.
+// describeDefects returns one sentence for each cause.
 func describeDefects(all []defect) (texts []string) {
 	var drops, tables []string
 	for _, d := range all {

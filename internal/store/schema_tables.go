@@ -13,8 +13,8 @@ type table struct {
 	name    string
 	columns []column
 	indexes []index
-	options string // text after CREATE TABLE
-	grown   bool   // a release has added columns to it
+	options string // the options that end its CREATE TABLE statement
+	grown   bool   // a later release has added columns to it
 }
 
 // hasRecords reports whether t is the table of the records. No other has indexes.
@@ -80,7 +80,7 @@ var processedColumns = []column{
 	{name: "consumer", typ: "text", notNull: true, key: true},
 	{name: "message_id", typ: "text", notNull: true, key: true},
 	{name: "processed_at", typ: "timestamptz", notNull: true},
-	{name: "tenant_id", typ: "text", notNull: true, defaultValue: "''"}, // for a sharded server
+	{name: "tenant_id", typ: "text", notNull: true, defaultValue: "''"}, // Vitess shards by it
 }
 
 func tagged(model reflect.Type) []column {
@@ -111,7 +111,7 @@ func HasColumn(record any, name string) bool {
 // lanesColumns are the columns of the lanes table. A lane without a row is in its normal state.
 var lanesColumns = []column{
 	textColumn("topic", true),
-	textColumn("tenant_id", true), // '': the whole topic
+	textColumn("tenant_id", true), // empty for the lane of the whole topic
 	timeColumn("paused_until", false),
 	textColumn("note", false),
 	textColumn("reason", false),
@@ -129,7 +129,7 @@ var lanesColumns = []column{
 // minutesColumns are the columns of the table of attempts by minute. Processors add their counts to
 // it every few seconds, so that it costs no message anything.
 var minutesColumns = []column{
-	{name: "minute", typ: "bigint", notNull: true, key: true}, // since 1970
+	{name: "minute", typ: "bigint", notNull: true, key: true}, // minutes since 1970
 	{name: "topic", typ: "text", notNull: true, key: true},
 	{name: "sent", typ: "bigint", notNull: true},
 	{name: "failed", typ: "bigint", notNull: true},
@@ -189,7 +189,7 @@ func numberColumn(name string, notNull bool) column {
 	return column{name: name, typ: "bigint", notNull: notNull}
 }
 
-// beside returns the identifier of an index in the schema of the records.
+// beside returns the quoted name of an index, with the schema of the records' table if it has one.
 func (s *Store) beside(name string) string {
 	if schema, _ := s.split(); schema != "" {
 		name = schema + "." + name

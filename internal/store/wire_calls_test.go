@@ -29,7 +29,7 @@ var calls = map[string]func(c client){
 	"Insert: one row": func(c client) { insertInto(c, oneID, wireRow(0, "")) },
 	"Insert: one row with a key": func(c client) {
 		insertInto(c, oneID, wireRow(0, "key-a"))
-		c.ok(c.KeyHeld(c.db, "acme", "key-a"))
+		c.ok(c.KeyTaken(c.db, "acme", "key-a"))
 	},
 	"Insert: the key of a cancelled record": func(c client) {
 		c.expect(returns(`DO NOTHING RETURNING`), returns(keyOwner, values{0, 5, "other", "cancelled"}))
