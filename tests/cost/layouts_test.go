@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,13 +14,16 @@ import (
 	"gorm.io/gorm"
 )
 
-// checkLayout checks the plans of calls in a new table, each of which may read so many rows.
-func checkLayout(t *testing.T, l layout, rows int) {
+// checkLayout checks the plans of calls in a new table, each of which may read so many rows. It
+// returns their results.
+func checkLayout(t *testing.T, l layout, rows int) []result {
 	d := &database{engine: postgresEngine, dsn: postgresEngine.start(t)(t), plans: &planLog{}}
 	d.connect(t, l.plugin, nil) // it creates the tables
-	for i, got := range d.measure(t, l) {
+	results := d.measure(t, l)
+	for i, got := range results {
 		t.Run(l.entries[i].name, func(t *testing.T) { checkPlans(t, got, rows) })
 	}
+	return results
 }
 
 // partitionByTenant replaces the empty table by one with 32 partitions and the same indexes.
@@ -59,8 +63,8 @@ func TestOrderedClaimsInALargeTableAreNotCompiled(t *testing.T) {
 		then := fmt.Sprintf(d.ago, "3600")
 		d.insert(t, db, 1_000_000, then, columns{
 			"status": "'sent'", "sent_at": then, "idempotency_key": "NULL",
-			"ordering_key": "concat('key:', n % 10)",
-			"topic":        "CASE n % 3 WHEN 0 THEN 'audit' ELSE '" + email + "' END",
+			"ordering_key": "concat('order:', n)",
+			"topic":        "CASE n % 3 WHEN 0 THEN 'audit' WHEN 1 THEN 'webhook' ELSE '" + email + "' END",
 		})
 		d.insert(t, db, 250_000, then, columns{
 			"idempotency_key": "NULL", "ordering_key": "concat('key:', n % 10)",
@@ -74,14 +78,21 @@ func TestOrderedClaimsInALargeTableAreNotCompiled(t *testing.T) {
 				rig.Exec(w.t, w.db, "SET plan_cache_mode = "+mode)
 				tx := rig.Begin(w.t, w.db)
 				defer tx.Rollback() // or the leases would block the keys for the next claim
-				claimed, _, err := w.store(false).On(tx).ClaimOrdered(w.t.Context(), store.ClaimRequest{
-					Topic: email, Limit: 1000, Run: run, Lease: time.Hour,
-				})
-				return some(claimed, err)
+				q := w.store(false).On(tx)
+				r := store.ClaimRequest{Topic: email, Limit: 1000, Run: run, Lease: time.Hour}
+				claimed, _, err := q.ClaimOrdered(w.t.Context(), r)
+				r.After = "last" // a claim that finds nothing runs a second statement
+				_, _, emptyErr := q.ClaimOrdered(w.t.Context(), r)
+				return some(claimed, errors.Join(err, emptyErr))
 			}})
 		}
 	}
-	checkLayout(t, layout{prepare: fill, entries: claims}, perMessage*1000)
+	// An estimate that depends on the table is several times higher if its rows are wider.
+	for _, got := range checkLayout(t, layout{prepare: fill, entries: claims}, perMessage*1000) {
+		for _, p := range got.plans {
+			require.Less(t, p.estimate(), jitAboveCost/4.0, p)
+		}
+	}
 }
 
 func TestCallsForABusyKeyReadOnlyAPartOfIt(t *testing.T) {
