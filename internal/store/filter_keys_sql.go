@@ -41,6 +41,18 @@ var inKeyRange = define[keyParams]("inKeyRange", texts{
 	AND greatest(CAST(@key AS text), CAST(@all_f AS text), CAST(@all_9 AS text), CAST(@all_a AS text))`,
 })
 
+// inLongKeyRange is inKeyRange for a key so long that its copies begin with only a part of it.
+// Whether they sort before or after the key then depends on the collation. The subquery is NULL,
+// but makes least and greatest compare as the column does.
+var inLongKeyRange = define[keyParams]("inLongKeyRange", texts{
+	postgres: `@column /* redundant, gives the index one range */ BETWEEN
+	least(CAST(@key AS text), CAST(@prefix AS text), ` + columnCollation + `)
+	AND greatest(CAST(@key AS text), CAST(@all_f AS text), CAST(@all_9 AS text), CAST(@all_a AS text),
+		` + columnCollation + `)`,
+})
+
+const columnCollation = `(/* only for its collation */ SELECT @column FROM {table} WHERE false)`
+
 // selectIDsByKey is a subquery for the IDs of a tenant's records that have a key or one of its
 // copies.
 var selectIDsByKey = define[keyParams]("selectIDsByKey", texts{

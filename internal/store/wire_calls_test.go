@@ -68,6 +68,7 @@ var calls = map[string]func(c client){
 		c.ok(c.Cancel(c.db, Filter{Tenant: "acme", IdempotencyKey: "key"}, 0))
 		c.ok(c.Cancel(c.db, Filter{AnyTenant: true, IdempotencyKey: "key"}, 0))
 		c.ok(c.Cancel(c.db, Filter{AnyTenant: true, Topic: "email", OrderingKey: "order"}, 3))
+		c.ok(c.Cancel(c.db, Filter{AnyTenant: true, Topic: "email", OrderingKey: "a long key"}, 0))
 		c.ok(c.Cancel(c.db, Filter{Tenant: "acme"}, 0))
 	},
 	"Revise": func(c client) {

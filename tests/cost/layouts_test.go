@@ -119,6 +119,30 @@ func TestCallsForABusyKeyReadOnlyAPartOfIt(t *testing.T) {
 	}}, 1000+noise)
 }
 
+func TestALongKeyIsFoundWithoutReadingABurst(t *testing.T) {
+	rig.Long(t, "large tables")
+	key := strings.Repeat("k", 190)
+	fill := func(d *database, t *testing.T, db *gorm.DB) {
+		history{Backlog: 3000, BacklogKeys: keyEach, Maintenance: "VACUUM ANALYZE", BurstKeys: keyEach}.
+			replay(d, t, db)
+		rig.Enqueue(t, db, outbox.Message{Topic: email, Type: "receipt", OrderingKey: key})
+	}
+	l := layout{prepare: fill, entries: []entry{{name: "Cancel", call: inTx(func(_ *world, tx *gorm.DB) error {
+		return one(outbox.Cancel(tx, outbox.Filter{Topic: email, OrderingKey: key}))
+	})}}}
+	checkLayout(t, l, noise)
+	checkLayout(t, underPolicy(l), noise)
+}
+
+func TestTheTenantColumnMayBeNamedLikeAJoin(t *testing.T) {
+	db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{Fair: true, Tenant: outbox.TenantColumn{Name: "first_rows"}}))
+	rig.Enqueue(t, db, rig.Keyed("receipt", "acme", "a"),
+		outbox.Message{Topic: email, Type: "receipt", OrderingKey: "a"})
+
+	require.Equal(t, 2, rig.Drain(t, db, outbox.TransportFunc(rig.Accept)).Sent)
+}
+
 func TestFairDeliversFromANarrowTenantColumn(t *testing.T) {
 	db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
 	require.NoError(t, db.Use(outbox.Plugin{Fair: true, Tenant: outbox.TenantColumn{Type: "bigint"}}))
