@@ -139,7 +139,7 @@ func waitsInOrder(window, declaration string) string {
 type recentParams struct {
 	From  int64 // the first ID
 	Limit constant
-	Since any // from dialect.param
+	Since any // a time, in the form that dialect.param returns
 }
 
 // countNewest counts the newest records by topic. It returns the topic, the number of records, and

@@ -110,7 +110,7 @@ FROM t HAVING work > 0`
 
 type dueParams struct {
 	Topic       string
-	From, Until any // from dialect.param
+	From, Until any // a time, in the form that dialect.param returns
 }
 
 // selectAnyDue returns the ID of an unleased record without an ordering key that became due in a

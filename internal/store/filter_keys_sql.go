@@ -10,7 +10,7 @@ type keyParams struct {
 	AllF   string // the derived key whose hash has only the digit f
 	All9   string // the derived key whose hash has only the digit 9
 	AllA   string // the derived key whose hash has only the digit a
-	Tenant string // only for selectIDsByKey
+	Tenant string // whose records selectIDsByKey searches
 }
 
 // isKeyOrCopy is a condition for the records that have a key or one of its copies. The copies are
@@ -101,7 +101,7 @@ var hasIDFrom = define[idQuery]("hasIDFrom", texts{
 })
 
 type keyTenantsParams struct {
-	Key, First, Last literal // from mysqlLiteral; the copies lie between the last two
+	Key, First, Last literal // a key, and the bounds of its copies, from mysqlLiteral
 	Limit            int
 }
 

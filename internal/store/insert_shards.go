@@ -12,7 +12,7 @@ import (
 
 type shardKeys struct {
 	Tenant string
-	Keys   condition // from list
+	Keys   condition // an SQL list of the idempotency keys
 	Lock   literal   // mysqlBeyondSnapshot, or empty
 }
 
@@ -58,7 +58,7 @@ func (s *Store) findOnShards(
 
 type shardRange struct {
 	First, Last int64
-	Tenants     condition // from tenantList
+	Tenants     condition // an SQL list of the tenants, which selects the shards
 }
 
 // selectInsertedOnShards is selectInserted for the shards of some tenants.
@@ -73,8 +73,8 @@ var selectCallTimeOnShard = define[shardRange]("selectCallTimeOnShard", texts{
 
 type shardRows struct {
 	Table   literal   // without a schema or quotes, as a hint needs it
-	IDs     literal   // from idList
-	Tenants condition // from tenantList
+	IDs     literal   // an SQL list of the records' IDs
+	Tenants condition // an SQL list of the tenants, which selects the shards
 }
 
 // deleteBlankRowsOnShards deletes the given rows, and returns nothing. The hint keeps the server

@@ -4,7 +4,7 @@ type tokenParams struct {
 	Topic       string
 	Burst       int
 	Rate        any   // tokens per second; a literal, except on MySQL
-	Thousandths int64 // the rate to store; see topicRate
+	Thousandths int64 // the rate that Stats reports, in thousandths of a message per second
 
 	Wanted string  // except on MySQL: a JSON array of Tokens
 	Slack  literal // except on MySQL: clockSlack in microseconds

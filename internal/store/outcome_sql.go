@@ -182,9 +182,9 @@ type sentParams struct {
 	IDs       any // the records: an array on PostgreSQL, and a literal list on MySQL
 	Externals any // the providers' IDs, from externalIDs or mysqlExternalID
 
-	Tokens string // only on PostgreSQL; see postgresFence
-	Starts any    // only on PostgreSQL; see postgresFence
-	Fence  any    // only on MySQL: a condition from mysqlFence
+	Tokens string // only on PostgreSQL: a JSON array with the token of each range of IDs
+	Starts any    // only on PostgreSQL: an array with the first ID of each range
+	Fence  any    // only on MySQL: a condition that pairs each token with its IDs
 }
 
 // recordSent is a faster recordOutcomes for messages that were just sent. It returns the IDs of the
@@ -259,7 +259,7 @@ RETURNING id`,
 })
 
 type idParams struct {
-	IDs literal // from idList
+	IDs literal // an SQL list of the records' IDs
 }
 
 // lockByID locks those of the given records that nobody else has locked, and returns their IDs.

@@ -20,7 +20,7 @@ type sender struct {
 	source <-chan []*claim // the pipeline's queue; nil if the sender has only one batch
 
 	busy     bool       // the sender occupies one of the pool's slots
-	tenant   *tenant    // the tenant whose PerTenant slot the sender occupies, or nil
+	tenant   *tenant    // while it sends: the tenant whose PerTenant slot it occupies, or nil
 	todo     [][]*claim // batches that the sender has taken and not yet started
 	starting []*claim   // the batch that has passed all checks, and is attempted next
 	attempt  *attempt   // the attempt whose transport call comes next, or nil
