@@ -122,6 +122,29 @@ func TestOnlyASilentServerPassesWaitingEmailsToTheFallback(t *testing.T) {
 	}
 }
 
+// The only connection becomes free just before half of the waiting email's time has passed.
+func TestABusyServerDoesNotCountAsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var second spare
+		sender := email.Fallback(piped(t, smtp.Config{MaxConns: 1}, func(s script) {
+			time.Sleep(attempt / 8)
+			if s.upTo(end) {
+				time.Sleep(attempt*3/8 - time.Millisecond)
+				s.say("250 ok")
+			}
+		}), &second)
+		var senders sync.WaitGroup
+		for range 2 {
+			senders.Go(func() {
+				_, err := sendInTime(sender, mail())
+				assert.NoError(t, err)
+			})
+		}
+		senders.Wait()
+		require.Zero(t, second.Load())
+	})
+}
+
 func TestAReusedConnectionThatGoesSilentLeavesTimeForTheFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var second spare

@@ -76,8 +76,7 @@ func (s *Sender) deliver(
 	c := &conversation{Config: s.cfg, to: e.To.Address, deferrals: &s.deferrals}
 	fallback := hint.HasFallback(ctx)
 	if fallback {
-		end, _ := ctx.Deadline() // Send has set one
-		c.readyBy = time.Now().Add(time.Until(end) / 2)
+		c.readyBy = halfway(ctx)
 	}
 	if !s.pool.enter(ctx) {
 		// The e-mails that have waited behind a silent server must reach the fallback too.
@@ -92,9 +91,18 @@ func (s *Sender) deliver(
 	if s.pool.isClosed() {
 		return "", &policy.Failure{Category: policy.CategoryNetwork, Code: "closed"}
 	}
+	if fallback && !s.silent.Load() { // the wait for a busy server must not make it look silent
+		c.readyBy = halfway(ctx)
+	}
 	err = s.converse(ctx, c, e, mime)
 	s.silent.Store(c.late())
 	return c.receipt, err
+}
+
+// halfway returns the middle between now and the deadline that Send has given ctx.
+func halfway(ctx context.Context) time.Time {
+	end, _ := ctx.Deadline()
+	return time.Now().Add(time.Until(end) / 2)
 }
 
 // converse sends the e-mail over an idle connection, or over a new one if that fails.
