@@ -83,6 +83,7 @@ var providerReplies = []struct {
 	{end, "550 The from address does not match a verified Sender Identity.", account, "SendGrid"},
 	{"RCPT", "504 5.5.2 <ana@example>: Recipient address rejected: need fully-qualified address", noRecipient, "Postfix: reject_non_fqdn_recipient"},
 	{"RCPT", "504 5.5.2 <orders@shop>: Sender address rejected: need fully-qualified address", account, "Postfix: reject_non_fqdn_sender"},
+	{"RCPT", "550 5.1.7 <app@web1>: Sender address rejected: undeliverable address: host mx said: 504 5.5.2 <app@web1>: Recipient address rejected: need fully-qualified address", account, "a quoted reply about the sender"},
 	{"RCPT", "501 5.1.3 Bad recipient address syntax", noRecipient, "Postfix"},
 	{"RCPT", "501 <ana>: recipient address must contain a domain", noRecipient, "Exim"},
 	{"MAIL", "501 <orders>: sender address must contain a domain", account, "Exim"},
