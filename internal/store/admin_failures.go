@@ -22,45 +22,63 @@ type FailureGroup struct {
 	Capped   bool      // the count stopped at the limit
 }
 
-// Failures groups the selected records, which must all be dead, and returns the largest group
-// first. It counts the records that died last, at most limit. Zero means CountLimit.
-func (s *Store) Failures(db *gorm.DB, f Filter, limit int) ([]FailureGroup, error) {
+// TenantFailures is a FailureGroup of one tenant.
+type TenantFailures struct {
+	FailureGroup
+
+	TenantID string // as its column returns it; empty unless records are grouped by tenant
+}
+
+// Failures groups the selected records, which must all be dead, by their cause and optionally by
+// their tenant. It returns the largest group first. It counts the records that died last, at most
+// limit. Zero means CountLimit.
+func (s *Store) Failures(
+	db *gorm.DB, f Filter, limit int, byTenant bool,
+) ([]TenantFailures, error) {
 	if limit == 0 {
 		limit = CountLimit
 	}
 	db = session(db)
-	found := map[FailureGroup]*FailureGroup{} // the key has only the fields of the cause
+	found := causes{}
 	left := int64(limit)
 	terms := s.conditions(f)
+	columns := "topic, type, last_error_category, last_error_code, dead_at, id"
 	err := s.eachFailed(db, f, func(part []condition) (enough bool, err error) {
-		newest := s.where(db, append(part, terms...)).
-			Select("topic, type, last_error_category, last_error_code, dead_at, id").
+		newest := s.where(db, append(part, terms...)).Select(columns + s.tenantIf(byTenant)).
 			Order("dead_at DESC, id DESC").Limit(int(left))
-		err = groupByCause.query(s, db, subquery{newest}, func(rows *sql.Rows) error {
-			var g FailureGroup
-			err := g.scan(rows)
-			left -= g.Count
-			cause := FailureGroup{Topic: g.Topic, Type: g.Type, Category: g.Category, Code: g.Code}
-			if earlier := found[cause]; earlier != nil {
-				earlier.add(g)
-			} else {
-				found[cause] = &g
-			}
-			return err
-		})
+		n, err := s.group(db, newest, byTenant, found)
+		left -= n
 		return left == 0, err
 	})
-	var groups []FailureGroup
-	for _, g := range found {
-		g.Capped = left == 0
-		groups = append(groups, *g)
-	}
-	slices.SortFunc(groups, largestFirst)
-	return groups, err
+	return found.sorted(left == 0), err
 }
 
-// groupByCause groups the records of a query by their cause, and returns the columns that
-// FailureGroup.scan reads.
+// tenantIf returns the further column of a query for group.
+func (s *Store) tenantIf(byTenant bool) string {
+	return when(byTenant, ", "+s.tenantText()+" AS tenant", "")
+}
+
+// group adds the records of a query to some causes, and returns their number.
+func (s *Store) group(db, records *gorm.DB, byTenant bool, found causes) (n int64, err error) {
+	statement := when(byTenant, groupByCauseAndTenant, groupByCause)
+	err = statement.query(s, db, subquery{records}, func(rows *sql.Rows) error {
+		var g TenantFailures
+		var first, last storedTime
+		dest := []any{&g.Topic, &g.Type, &g.Category, &g.Code, &g.Count, &first, &last, &g.SampleID}
+		if byTenant {
+			dest = append(dest, &g.TenantID)
+		}
+		err := rows.Scan(dest...)
+		g.First, g.Last = first.UTC(), last.UTC()
+		n += g.Count
+		found.add(g)
+		return err
+	})
+	return n, err
+}
+
+// groupByCause groups the records of a query by their cause, and returns the fields of a
+// FailureGroup.
 var groupByCause = define[subquery]("groupByCause", texts{
 	standard: `
 WITH dead AS (@records)
@@ -68,6 +86,39 @@ SELECT topic, type, coalesce(last_error_category, ''), coalesce(last_error_code,
 	min({exact dead_at}), max({exact dead_at}), max(id)
 FROM dead GROUP BY 1, 2, 3, 4`,
 })
+
+// groupByCauseAndTenant is like groupByCause, and also returns the tenant.
+var groupByCauseAndTenant = define[subquery]("groupByCauseAndTenant", texts{
+	standard: `
+WITH dead AS (@records)
+SELECT topic, type, coalesce(last_error_category, ''), coalesce(last_error_code, ''), count(*),
+	min({exact dead_at}), max({exact dead_at}), max(id), tenant
+FROM dead GROUP BY 1, 2, 3, 4, 9`,
+})
+
+// causes are groups of records by the fields of their cause and by their tenant.
+type causes map[TenantFailures]*TenantFailures
+
+func (all causes) add(g TenantFailures) {
+	key := TenantFailures{
+		FailureGroup{Topic: g.Topic, Type: g.Type, Category: g.Category, Code: g.Code}, g.TenantID,
+	}
+	if earlier := all[key]; earlier != nil {
+		earlier.add(g.FailureGroup)
+	} else {
+		all[key] = &g
+	}
+}
+
+// sorted returns the largest group first.
+func (all causes) sorted(capped bool) (groups []TenantFailures) {
+	for _, g := range all {
+		g.Capped = capped
+		groups = append(groups, *g)
+	}
+	slices.SortFunc(groups, largestFirst)
+	return groups
+}
 
 // add merges another group with the same cause into g.
 func (g *FailureGroup) add(other FailureGroup) {
@@ -80,16 +131,6 @@ func (g *FailureGroup) add(other FailureGroup) {
 	}
 }
 
-func largestFirst(a, b FailureGroup) int {
+func largestFirst(a, b TenantFailures) int {
 	return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(b.SampleID, a.SampleID))
-}
-
-func (g *FailureGroup) scan(rows *sql.Rows) error {
-	var first, last storedTime
-	err := rows.Scan(
-		&g.Topic, &g.Type, &g.Category, &g.Code, &g.Count, &first, &last, &g.SampleID,
-	)
-	g.First = first.UTC()
-	g.Last = last.UTC()
-	return err
 }

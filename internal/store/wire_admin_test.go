@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/stretchr/testify/assert"
 )
 
 func init() { maps.Copy(calls, adminCalls) }
@@ -58,8 +59,33 @@ var adminCalls = map[string]func(c client){
 	},
 	"Failures": func(c client) {
 		c.expect(deadMark)
-		c.ok(c.Failures(c.db, withStatus(policy.StatusFailed), 3))
-		c.ok(c.Failing(c.db, Filter{Topic: "email", AnyTenant: true, OrderingKey: "order"}, 3))
+		c.ok(c.Failures(c.db, withStatus(policy.StatusFailed), 3, false))
+		c.ok(c.Failing(c.db, Filter{Topic: "email", AnyTenant: true, OrderingKey: "order"}, 3, false))
+	},
+	"Failures by tenant": func(c client) {
+		c.ok(c.Failures(c.db, withStatus(policy.StatusFailed), 3, true))
+		c.ok(c.Failing(c.db, Filter{Topic: "email", AnyTenant: true}, 3, true))
+	},
+	"Period": func(c client) {
+		for _, f := range []Filter{{Topic: "email", AnyTenant: true}, {Tenant: "acme"}} {
+			c.expect(noIDs, lastID, idEnds)
+			f.EnqueuedFrom, f.EnqueuedTo = noon.Add(-time.Hour), noon
+			c.ok(c.Period(c.db, f, 30*time.Minute, Forever))
+		}
+	},
+	"SearchWords": func(c client) {
+		c.expect(idEnds)
+		f, words := Filter{AnyTenant: true, Named: "order:7"}, Words{[]string{"order", "7"}, true, true}
+		c.ok(SearchWords(c.Store, c.db, f, words, 0, Forever, func([]wireRecord) int64 { return 0 }))
+		c.ok(c.WithExternalID(c.db, "re_1", 3))
+	},
+	"CountBehind": func(c client) {
+		after := Position{ID: 7, Topic: "topic", DueAt: noon, DeadAt: noon.Add(time.Hour)}
+		c.expect(idEnds)
+		for _, status := range []policy.Status{policy.StatusPending, policy.StatusFailed, policy.StatusSent} {
+			_, complete := c.CountBehind(c.db, withStatus(status), after, 3, time.Now().Add(time.Hour))
+			assert.True(c.t, complete)
+		}
 	},
 	"List": func(c client) {
 		after := Position{ID: 7, Topic: "topic", DueAt: noon, DeadAt: noon.Add(time.Hour)}
@@ -98,6 +124,8 @@ var adminCalls = map[string]func(c client){
 var (
 	deadMark = returns(`WITH mark`, values{"2026-01-02 11:30:00", 42})
 	idEnds   = returns(`WITH ends`, values{1, 3})
+	noIDs    = returns(`WITH ends`, values{0, 0})
+	lastID   = returns(`WITH ends`, values{3, 3})
 	oldChunk = returns(`WITH chunk AS \(SELECT id`, values{9, 8, 7, 6})
 	someID   = returns(`^(/\*.*\*/ )?SELECT .id. FROM`, values{7})
 )

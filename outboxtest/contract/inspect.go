@@ -14,6 +14,14 @@ import (
 
 var inspectChecks = []check{
 	{"search finds what somebody knows", checkSearch},
+	{"search finds words in keys and payloads", checkSearchWords},
+	{"search treats every character as text", checkSearchCharacters},
+	{"search tells nothing about refused records", checkSearchAllow},
+	{"search counts its matches", checkSearchCount},
+	{"failures group by tenant", checkFailuresByTenant},
+	{"a period sums up its messages", checkPeriodMessages},
+	{"a period has its attempts in buckets", checkPeriodAttempts},
+	{"a tenant's period has only its own attempts", checkPeriodOfATenant},
 	{"stats count by topic", checkStats},
 	{"stats notice a topic that rejects its messages", checkRejecting},
 	{"failures group by cause", checkFailures},

@@ -59,6 +59,14 @@ func search(o outbox.SearchOptions) func(*world) error {
 	return func(w *world) error { return ok(outbox.Search(w.db, o)) }
 }
 
+func lastWeek(tenant string) func(*world) error {
+	return func(w *world) error {
+		return ok(outbox.StatsByPeriod(w.db, outbox.PeriodOptions{
+			Topic: email, TenantID: tenant, From: time.Now().AddDate(0, 0, -7), To: time.Now(), Step: 4 * time.Hour,
+		}))
+	}
+}
+
 func count(by selector) func(*world) error {
 	return func(w *world) error { return one(outbox.Count(w.db, by(w.take("sent")))) }
 }

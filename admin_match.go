@@ -1,0 +1,231 @@
+package outbox
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/address"
+	"github.com/gorm-outbox/outbox/internal/keys"
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/internal/word"
+	"gorm.io/gorm"
+)
+
+// matcher is a search for a text that examines each candidate in Go. Only records that match, and
+// are allowed to, affect its result.
+type matcher struct {
+	SearchOptions
+
+	word     word.Word
+	deadline time.Time      // for counting, and for the first round
+	indexed  map[int64]bool // the records that an index finds, which are on the first page
+	found    SearchResult
+	scanned  int   // matches of the scan, also beyond the page
+	lastID   int64 // of the last of them on the page
+}
+
+// match runs a search for a text and says what each record has matched.
+func (in *installation) match(db *gorm.DB, o SearchOptions) (SearchResult, error) {
+	selection, err := in.searchSelection(o, o.Text)
+	if err != nil {
+		return SearchResult{}, err
+	}
+	m := matcher{
+		SearchOptions: o, word: word.New(o.Text), deadline: time.Now().Add(searchFor),
+		indexed: map[int64]bool{}, found: SearchResult{Matches: map[int64][]string{}},
+	}
+	if err := in.matchIndexed(db, &m); err != nil {
+		return SearchResult{}, err
+	}
+	to, err := in.scan(db, &m, selection)
+	if err == nil && len(m.found.Records) == 0 && to.Next != 0 && o.After.ID == 0 {
+		var old []Record
+		old, err = in.guessByMessageID(db, m.byMessageID(selection), to.Next, false)
+		for _, r := range old {
+			m.add(r, m.columns(r))
+		}
+	}
+	if err != nil {
+		return SearchResult{}, wrap("search", err)
+	}
+	m.finish(to)
+	if o.Reveal {
+		err = in.reveal(db, m.found.Records)
+	}
+	return m.found, err
+}
+
+// maxRounds is how many times searchFor a search for a word may take to cover the last day, which
+// most questions are about.
+const maxRounds = 4
+
+// scan examines candidates until the time is up.
+func (in *installation) scan(
+	db *gorm.DB, m *matcher, selection store.Filter,
+) (to store.Found, err error) {
+	words := store.Words{Parts: m.word.Parts(), Keys: m.Words, Payloads: m.Payloads}
+	before, deadline := m.After.ID, m.deadline
+	for round := 1; ; round++ {
+		to, err = store.SearchWords(in.store, db, selection, words, before, deadline, m.take)
+		full := m.scanned >= m.Filter.Limit
+		if err != nil || round == maxRounds || full || !m.Words && !m.Payloads ||
+			to.Next == 0 || time.Since(to.Since) > 24*time.Hour {
+			return to, err
+		}
+		before, deadline = m.position(to), time.Now().Add(searchFor)
+		if end, ok := db.Statement.Context.Deadline(); ok && end.Sub(deadline) < 2*searchFor {
+			return to, nil // a result is better than a timeout
+		}
+	}
+}
+
+// position returns the ID below which a scan that has come so far continues. The last match can be
+// in a step that was not completed.
+func (m *matcher) position(to store.Found) int64 { return min(to.Next, cmp.Or(m.lastID, to.Next)) }
+
+// byMessageID returns a selection of only the records that have the text as their message ID.
+func (m *matcher) byMessageID(selection store.Filter) store.Filter {
+	if selection.MessageID == "" {
+		selection.MessageID = selection.NamedMessage
+	}
+	selection.NamedRecipient, selection.Address = false, nil
+	return selection
+}
+
+// matchIndexed adds the records that an index finds. A later page only notes them, so that its scan
+// does not repeat them.
+func (in *installation) matchIndexed(db *gorm.DB, m *matcher) error {
+	first := m.SearchOptions
+	first.After = Record{}
+	filters := first.exact()
+	if m.Words && m.Filter.IDs == nil {
+		f := m.Filter
+		ids, err := in.store.WithExternalID(db, m.Text, maxPage)
+		if err != nil {
+			return wrap("search", err)
+		}
+		if f.All, f.IDs = false, ids; len(ids) > 0 {
+			filters = append(filters, f)
+		}
+	}
+	for _, f := range filters {
+		records, err := in.list(db, ListOptions{Filter: f, Reveal: m.Recipients || m.Payloads})
+		if err != nil {
+			return err
+		}
+		for _, r := range records {
+			if !m.indexed[r.ID] && m.After.ID == 0 {
+				m.add(r, m.columns(r))
+			}
+			m.indexed[r.ID] = true
+		}
+	}
+	return nil
+}
+
+// take examines candidates. It returns the ID of the last one, or zero if the search has enough.
+func (m *matcher) take(candidates []Record) (last int64) {
+	for _, r := range candidates {
+		if m.indexed[r.ID] {
+			continue
+		}
+		columns := m.columns(r)
+		if columns == nil {
+			continue
+		}
+		if m.scanned++; m.scanned <= m.Filter.Limit {
+			m.add(r, columns)
+			m.lastID = r.ID
+		} else if !m.Count || m.scanned >= maxTotal || time.Now().After(m.deadline) {
+			return 0
+		}
+	}
+	return candidates[len(candidates)-1].ID
+}
+
+// add puts a record on the page, if it has matched in some columns.
+func (m *matcher) add(r Record, columns []string) {
+	if columns != nil {
+		m.found.Records = append(m.found.Records, withoutPrivateData(r))
+		m.found.Matches[r.ID] = columns
+	}
+}
+
+// finish sets the position and the total after a scan that has come so far.
+func (m *matcher) finish(to store.Found) {
+	beyond := max(0, m.scanned-m.Filter.Limit)
+	switch {
+	case beyond > 0:
+		m.found.Next.ID = m.lastID
+	case to.Next != 0:
+		m.found.Next.ID, m.found.Since = m.position(to), to.Since
+	}
+	if m.Count {
+		m.found.Total, m.found.TotalCapped = int64(len(m.found.Records)+beyond), to.Next != 0
+	}
+}
+
+// columns returns the columns of a record that match the text and are allowed to, or nil.
+func (m *matcher) columns(r Record) (columns []string) {
+	add := func(column string, matches bool) {
+		if matches {
+			columns = append(columns, column)
+		}
+	}
+	id, err := strconv.ParseInt(m.Text, 10, 64)
+	add("id", err == nil && id == r.ID)
+	add("message_id", messageID(m.Text) != "" && messageID(m.Text) == messageID(r.MessageID))
+	add("idempotency_key", m.inKey(r.IdempotencyKey))
+	add("ordering_key", m.inKey(r.OrderingKey))
+	external := m.Words && r.ExternalID != nil && *r.ExternalID == m.Text
+	masked := external && *r.Masked().ExternalID != m.Text
+	add("external_id", external && !masked)
+
+	public := len(columns)
+	add("external_id", masked && m.Recipients)
+	add("recipient", m.Recipients && address.Same(m.Text, r.Recipient))
+	add("payload", m.Payloads && m.word.InJSON(r.Payload))
+	if len(columns) > public && m.Allow != nil && !m.Allow(withoutPrivateData(r)) {
+		columns = columns[:public]
+	}
+	if len(columns) == 0 {
+		return nil
+	}
+	return columns
+}
+
+// inKey reports whether the text is a key, the key of its original before a Route, or a word in it.
+func (m *matcher) inKey(key *string) bool {
+	if key == nil {
+		return false
+	}
+	prefix, digits := keys.OfCopies(m.Text)
+	hash, routed := strings.CutPrefix(*key, prefix)
+	return *key == m.Text || routed && len(hash) == digits || m.Words && m.word.In(*key)
+}
+
+func withoutPrivateData(r Record) Record {
+	r.Recipient, r.Payload, r.Headers = "", nil, nil
+	return r
+}
+
+// reveal adds the private data to records.
+func (in *installation) reveal(db *gorm.DB, records []Record) error {
+	for part := range slices.Chunk(records, maxPage) {
+		f := Filter{Limit: maxPage}
+		for _, r := range part {
+			f.IDs = append(f.IDs, r.ID)
+		}
+		revealed, err := in.list(db, ListOptions{Filter: f, Reveal: true})
+		if err != nil {
+			return err
+		}
+		for _, r := range revealed {
+			part[slices.Index(f.IDs, r.ID)] = r
+		}
+	}
+	return nil
+}

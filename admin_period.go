@@ -1,0 +1,173 @@
+package outbox
+
+import (
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/check"
+	"github.com/gorm-outbox/outbox/internal/store"
+	"gorm.io/gorm"
+)
+
+// PeriodOptions selects what [StatsByPeriod] counts. From and To are required.
+type PeriodOptions struct {
+	Topic    string    // exact topic; empty: all topics
+	TenantID string    // exact tenant; empty: all tenants
+	From     time.Time // start of the period; rounded down to a whole minute
+	To       time.Time // end of the period, exclusive; rounded up to a whole minute
+	// Step is the length of a bucket, in whole minutes. There can be at most 1,000 buckets. Zero
+	// means one bucket for the whole period.
+	Step time.Duration
+}
+
+// PeriodStats says what happened in a period. The attempts in its buckets are those that were made
+// in the period. All other counts are of the messages that were enqueued in it, and leave out
+// cancelled messages and the records that retention or [Plugin].DeleteSent has removed. JSON field
+// names are snake_case.
+type PeriodStats struct {
+	// Buckets divide the period, oldest first. The last one ends at To, so it may be shorter.
+	Buckets []PeriodBucket `json:"buckets"`
+	// CountedSince is the oldest minute for which attempts are stored. Before it, a count of zero
+	// means that nothing is known. It is zero with a TenantID, if no minute is stored, or if the
+	// database role cannot read them.
+	CountedSince time.Time `json:"counted_since,omitzero"`
+	// Since is set if the count ran out of time. It has covered every message enqueued since then.
+	Since time.Time `json:"since,omitzero"`
+
+	// Sent counts messages that were sent at the first attempt, and not late.
+	Sent int64 `json:"sent"`
+	// Late counts messages that were sent after a failed attempt, or more than five minutes after
+	// their due time. A hold of their tenant or type moves that time, so it is not visible.
+	Late int64 `json:"late"`
+	// Waiting counts pending and processing messages, including those that are not due yet.
+	Waiting int64 `json:"waiting"`
+	// Dead counts rejected, failed and expired messages, except those in Suppressed.
+	Dead int64 `json:"dead"`
+	// Suppressed counts messages that [TopicConfig].Before dropped, or that were replaced or
+	// redacted and kept their idempotency key.
+	Suppressed int64 `json:"suppressed"`
+	// Bounced counts messages that the provider reported as bounced. They are also in one of the
+	// counts above.
+	Bounced int64 `json:"bounced"`
+
+	// Causes groups the affected messages, largest group first: those that are late, dead or
+	// bounced, and those that are waiting after a failed attempt or five minutes after their due
+	// time. The category is "bounced" with the code of the report, or that of a failed attempt.
+	// Without either, it is "expired" or empty. A group's times are those of the enqueue.
+	Causes []TenantFailures `json:"causes"`
+}
+
+// PeriodBucket has the counts for one step of a period. JSON field names are lower case.
+type PeriodBucket struct {
+	// Start is when the bucket begins, by the database clock.
+	Start time.Time `json:"start"`
+	// Sent counts successful attempts. With a TenantID, it is always zero.
+	Sent int64 `json:"sent"`
+	// Failed counts failed attempts. With a TenantID, it counts those in [Record].History.
+	Failed int64 `json:"failed"`
+	// Affected counts the messages in [PeriodStats].Causes that were enqueued during the bucket. It
+	// reveals an outage in which an open breaker has prevented nearly all attempts.
+	Affected int64 `json:"affected"`
+}
+
+// maxBuckets is the number of buckets that a period can have.
+const maxBuckets = 1000
+
+// StatsByPeriod returns the attempts of a period in buckets, and sums up its messages. Attempts are
+// counted as for [StatsByMinute], but are available for eight days. While workers of release 0.7 or
+// earlier are running, they are deleted after one day. Invalid options cause an [ErrInvalid].
+//
+// It scans the period's records, newest first, and stops after half a second as [Search] does. With
+// a TenantID, it uses nothing but that tenant's records, and goes on to the older ones for their
+// attempts.
+func StatsByPeriod(db *gorm.DB, o PeriodOptions) (PeriodStats, error) {
+	return Plugin{}.StatsByPeriod(db, o)
+}
+
+// StatsByPeriod is like the package-level [StatsByPeriod] but uses the plugin's table.
+func (p Plugin) StatsByPeriod(db *gorm.DB, o PeriodOptions) (PeriodStats, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return PeriodStats{}, err
+	}
+	if o, err = o.rounded(); err != nil {
+		return PeriodStats{}, err
+	}
+	selection, err := in.selection(Filter{
+		Topic: o.Topic, TenantID: o.TenantID, EnqueuedFrom: o.From, EnqueuedTo: o.To,
+	})
+	if err != nil {
+		return PeriodStats{}, err
+	}
+	found, err := in.store.Period(db, selection, o.Step, time.Now().Add(searchFor))
+	if err != nil {
+		return PeriodStats{}, wrap("stats", err)
+	}
+	stats := PeriodStats{
+		CountedSince: found.CountedSince, Since: found.Since, Causes: tenantFailures(found.Causes),
+		Sent: found.Sent, Late: found.Late, Waiting: found.Waiting, Dead: found.Dead,
+		Suppressed: found.Suppressed, Bounced: found.Bounced,
+	}
+	for _, b := range found.Buckets {
+		stats.Buckets = append(stats.Buckets, PeriodBucket(b))
+	}
+	return stats, nil
+}
+
+// rounded validates the times, and returns the options with whole minutes and a Step.
+func (o PeriodOptions) rounded() (PeriodOptions, error) {
+	var found check.Problems
+	found.Add(check.Instant("From", o.From))
+	found.Add(check.Instant("To", o.To))
+	found.Unless(!o.From.IsZero() && !o.To.IsZero(), "From and To are required")
+	found.Unless(o.To.IsZero() || o.From.Before(o.To), "the period ends before it begins")
+	o.From = o.From.UTC().Truncate(time.Minute)
+	o.To = o.To.UTC().Add(time.Minute - 1).Truncate(time.Minute)
+	length := o.To.Sub(o.From)
+	found.Unless(o.Step >= 0 && o.Step%time.Minute == 0,
+		"Step is %v, must be a number of whole minutes", o.Step)
+	found.Unless(o.Step <= 0 || (length-1)/o.Step < maxBuckets,
+		"Step is %v, which makes more than %d buckets", o.Step, maxBuckets)
+	setDefault(&o.Step, length.Truncate(time.Minute))
+	return o, found.Err("period")
+}
+
+// TenantFailures counts the messages of one tenant that have the same cause. In JSON, tenant_id is
+// beside the fields of the group.
+type TenantFailures struct {
+	FailureGroup
+
+	// TenantID is empty if the application has no tenants.
+	TenantID string `json:"tenant_id"`
+}
+
+// FailuresByTenant is like [Failures], but has a group for each tenant of a cause. If f.Statuses
+// are all pending or processing, it is like [Failing] instead. It scans what they do.
+func FailuresByTenant(db *gorm.DB, f Filter) ([]TenantFailures, error) {
+	return Plugin{}.FailuresByTenant(db, f)
+}
+
+// FailuresByTenant is like the package-level [FailuresByTenant] but uses the plugin's table.
+func (p Plugin) FailuresByTenant(db *gorm.DB, f Filter) ([]TenantFailures, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return nil, err
+	}
+	selection, err := in.selection(f)
+	read := in.store.Failing
+	if !selection.Unfinished() {
+		selection, err = in.failuresSelection(f)
+		read = in.store.Failures
+	}
+	if err != nil {
+		return nil, err
+	}
+	found, err := read(db, selection, f.Limit, true)
+	return tenantFailures(found), wrap("failures", err)
+}
+
+func tenantFailures(found []store.TenantFailures) (groups []TenantFailures) {
+	for _, g := range found {
+		groups = append(groups, TenantFailures{FailureGroup(g.FailureGroup), g.TenantID})
+	}
+	return groups
+}

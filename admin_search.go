@@ -1,0 +1,269 @@
+package outbox
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/check"
+	"github.com/gorm-outbox/outbox/internal/store"
+	"gorm.io/gorm"
+)
+
+// SearchOptions selects the records that [Search] returns. Set Text, Filter or both.
+type SearchOptions struct {
+	// Text is matched exactly against the record ID, message ID, idempotency key and ordering key.
+	Text string
+	// Recipients also matches Text against recipients. Recipients are personal data, so set it only
+	// for users who may see them.
+	//
+	// An email address or a phone number matches in any spelling, as it does for [Redact]. No index
+	// supports that. Filter.Recipient matches exactly and can use one.
+	Recipients bool
+	// Filter selects the records. Its Limit is the page size, from 1 to 1000, and defaults to 50.
+	Filter Filter
+	// After is the previous result's Next, or zero to start a search.
+	After Record
+	// Reveal includes the payload, headers and recipient, which are otherwise empty.
+	Reveal bool
+
+	// Words also finds Text as a word in idempotency keys and ordering keys, and as a provider's
+	// whole ID. An ID that [Record.Masked] hides also needs Recipients.
+	//
+	// A word matches in any case, unless a letter or a digit continues it: 48213 is in
+	// "order:48213:paid" and in "Order #48213", but not in "148213". There are no wildcards.
+	Words bool
+	// Payloads also finds Text as a word in the strings and numbers of payloads, but not in the
+	// names of their fields. Set it only for users who may see payloads.
+	Payloads bool
+	// Allow decides for each record whether Text may match its recipient, its payload or an ID that
+	// Masked hides. The record that it receives has no private data. A match that it refuses
+	// affects no field of the result. If nil, all matches are allowed.
+	Allow func(Record) bool
+	// Count sets the result's Total, if there is time left after the page is full.
+	Count bool
+}
+
+// SearchResult is one page of results from [Search].
+type SearchResult struct {
+	// Records are the matches, in the same order as in [List]. A search for Text begins with those
+	// that an index finds. With Words, Payloads, Allow or Count, the rest is always newest first.
+	Records []Record
+	// Next is the After value that continues the search. Its ID is zero if the search is complete.
+	Next Record
+	// Since is set if the search ran out of time. It has covered every message enqueued since then.
+	Since time.Time
+
+	// Matches lists, by record ID, the columns in which Text was found: id, message_id,
+	// idempotency_key, ordering_key, external_id, recipient or payload. It is nil unless Words,
+	// Payloads, Allow or Count is set.
+	Matches map[int64][]string
+	// Total is the number of matches on this page and all later ones. It is zero without Count.
+	Total int64
+	// TotalCapped reports that there may be more, because the count ran out of time, failed or
+	// reached its limit: 10,000, or 1,000 if the search selects all records or only by status.
+	TotalCapped bool
+}
+
+// searchFor is how long a search reads the table before it returns what it has found.
+const searchFor = 500 * time.Millisecond
+
+// The numbers of matches at which a search stops counting. The lower one is for the lists that
+// people leave open, and whose totals [Stats] has.
+const (
+	maxTotal      = 10_000
+	maxTotalOfAll = 1000
+)
+
+// Search is like [List] but stops scanning after half a second, and returns what it has found. The
+// result says how far it got and how to continue. Only a scan of unfinished records, for Statuses
+// that are all pending or processing, runs to its end. A search for a message ID also uses the time
+// in the ID, so it can return an old record that a later page has again. With Words or Payloads, it
+// takes up to two seconds if it needs them to cover the last 24 hours and its context allows it.
+//
+// With an index on (recipient, id) or (ordering_key, id), it finds all matches in one call. The
+// outbox creates neither, because every index slows down every message. The first does not help if
+// Text is an email address or a phone number; use Filter.Recipient then. Neither helps with Words
+// or Payloads; narrow such a search by the time of enqueue.
+func Search(db *gorm.DB, o SearchOptions) (SearchResult, error) { return Plugin{}.Search(db, o) }
+
+// Search is like the package-level [Search] but uses the plugin's table.
+func (p Plugin) Search(db *gorm.DB, o SearchOptions) (SearchResult, error) {
+	in, err := p.find(db)
+	if err != nil {
+		return SearchResult{}, err
+	}
+	setDefault(&o.Filter.Limit, defaultPage)
+	o.Text = strings.TrimSpace(o.Text)
+	if o.Text != "" {
+		return in.searchText(db, o)
+	}
+	deadline := time.Now().Add(searchFor)
+	found, err := in.search(db, o, "")
+	if err == nil && o.Count {
+		in.countRest(db, o.Filter, &found, deadline)
+	}
+	return found, err
+}
+
+// countRest sets the total of a search by a valid filter.
+func (in *installation) countRest(db *gorm.DB, f Filter, found *SearchResult, deadline time.Time) {
+	found.Total = int64(len(found.Records))
+	if found.Next.ID == 0 {
+		return
+	}
+	selection, _ := in.selection(f)
+	limit := maxTotal
+	if f.Statuses = nil; !f.selects() {
+		limit = maxTotalOfAll
+	}
+	after, _ := ListOptions{After: found.Next}.position(selection)
+	rest, complete := in.store.CountBehind(
+		db, selection, after, max(1, limit-len(found.Records)), deadline,
+	)
+	found.Total += rest
+	found.TotalCapped = !complete
+}
+
+// searchSelection validates a search and converts it for the store. text may be empty.
+func (in *installation) searchSelection(o SearchOptions, text string) (store.Filter, error) {
+	selection, err := in.selection(o.Filter)
+	switch {
+	case err != nil:
+		return selection, err
+	case o.Filter.Limit > maxPage:
+		return selection, check.Invalid(
+			"search: Limit is %d, must be at most %d", o.Filter.Limit, maxPage)
+	case o.After.ID < 0:
+		return selection, check.Invalid("After.ID is %d, must not be negative", o.After.ID)
+	}
+	selection.Named = text
+	selection.NamedMessage = messageID(text)
+	selection.NamedRecipient = o.Recipients
+	if o.Recipients {
+		selection.Address = spellingsOf(text)
+	}
+	return selection, nil
+}
+
+// search searches by the filter, and by a text that is an ordering key or a recipient.
+func (in *installation) search(
+	db *gorm.DB, o SearchOptions, text string,
+) (found SearchResult, err error) {
+	selection, err := in.searchSelection(o, text)
+	if err != nil {
+		return found, err
+	}
+	if selection.Indexed() {
+		return in.searchIndex(db, o, selection)
+	}
+	records, to, err := store.Search[Record](
+		in.store, db, selection, o.After.ID, o.Filter.Limit, o.Reveal, searchFor,
+	)
+	found.Records = records
+	if n := len(records); n == o.Filter.Limit {
+		found.Next = records[n-1]
+		return found, wrap("search", err)
+	}
+	found.Next.ID, found.Since = to.Next, to.Since
+	if err == nil && len(records) == 0 && to.Next != 0 && o.After.ID == 0 {
+		found.Records, err = in.guessByMessageID(db, selection, to.Next, o.Reveal)
+	}
+	return found, wrap("search", err)
+}
+
+// guessByMessageID looks for a message ID near the time in it. A UUIDv7 usually has the time of the
+// enqueue, which finds an old message at once. That is only a guess if the application chose the
+// ID, so the search must still continue where it stopped.
+func (in *installation) guessByMessageID(
+	db *gorm.DB, selection store.Filter, before int64, reveal bool,
+) ([]Record, error) {
+	id, _ := uuid.Parse(cmp.Or(selection.MessageID, selection.NamedMessage))
+	if id.Version() != 7 {
+		return nil, nil
+	}
+	selection.EnqueuedBy = time.Unix(id.Time().UnixTime())
+	records, _, err := store.Search[Record](in.store, db, selection, before, 1, reveal, searchFor)
+	return records, err
+}
+
+// searchIndex lists records that an index finds.
+func (in *installation) searchIndex(
+	db *gorm.DB, o SearchOptions, selection store.Filter,
+) (found SearchResult, err error) {
+	after, err := ListOptions{After: o.After}.position(selection)
+	if err != nil {
+		return found, err
+	}
+	records, stopped, err := store.List[Record](
+		in.store, db, selection, after, o.Filter.Limit, o.Reveal, searchFor,
+	)
+	found.Records = records
+	if n := len(records); n == o.Filter.Limit {
+		found.Next = records[n-1]
+	} else if stopped.ID != 0 {
+		found.Next, found.Since = Record{ID: stopped.ID, DeadAt: &stopped.DeadAt}, stopped.DeadAt
+	}
+	return found, wrap("search", err)
+}
+
+// searchText searches by a text of which it is not known what it is. The first result begins with
+// the records that have it as their id or as their idempotency key.
+func (in *installation) searchText(db *gorm.DB, o SearchOptions) (SearchResult, error) {
+	if err := check.Text("Text", o.Text, maxRecipient); err != nil {
+		return SearchResult{}, err
+	}
+	if !o.Filter.selects() {
+		o.Filter.All = true
+	}
+	if o.Words || o.Payloads || o.Allow != nil || o.Count {
+		return in.match(db, o)
+	}
+	var first []Record
+	for _, f := range o.exact() {
+		exact := o
+		exact.Filter = f
+		found, err := in.search(db, exact, "")
+		if err != nil {
+			return found, err
+		}
+		first = append(first, found.Records...)
+	}
+	found, err := in.search(db, o, o.Text)
+	found.Records = slices.DeleteFunc(found.Records, func(r Record) bool {
+		return slices.ContainsFunc(first, func(f Record) bool { return f.ID == r.ID })
+	})
+	found.Records = append(first, found.Records...)
+	return found, err
+}
+
+// messageID returns a text as a message id, or nothing if it is none.
+func messageID(text string) string {
+	id, err := uuid.Parse(text)
+	if err != nil || len(text) > len(uuid.Nil.String()) { // with or without hyphens
+		return ""
+	}
+	return id.String()
+}
+
+// exact returns the filters that find the text by an index. A continued search has used them.
+func (o SearchOptions) exact() (filters []Filter) {
+	if o.After.ID != 0 {
+		return nil
+	}
+	f := o.Filter
+	f.All = false
+	if id, err := strconv.ParseInt(o.Text, 10, 64); err == nil && id > 0 && f.IDs == nil {
+		f.IDs = []int64{id}
+		filters = append(filters, f)
+		f.IDs = nil
+	}
+	if len([]rune(o.Text)) <= maxName && f.IdempotencyKey == "" {
+		f.IdempotencyKey = o.Text
+		filters = append(filters, f)
+	}
+	return filters
+}

@@ -1,0 +1,135 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"gorm.io/gorm"
+)
+
+// Share is the number of messages that have something in common, such as their tenant.
+type Share struct {
+	Name  string // may be empty
+	Count int64  // zero if there is no such share
+}
+
+// Tally counts messages by a name.
+type Tally map[string]int64
+
+// Sorted returns the shares, largest first.
+func (t Tally) Sorted() (shares []Share) {
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		shares = append(shares, Share{name, t[name]})
+	}
+	slices.SortStableFunc(shares, func(a, b Share) int { return cmp.Compare(b.Count, a.Count) })
+	return shares
+}
+
+// suspicious is the number of messages from which it is worth naming their tenant.
+const suspicious = 5
+
+// Suspect returns the tenant that has most of the messages in a tally by tenant, or the zero Share.
+func (t Tally) Suspect() Share {
+	var all int64
+	for _, n := range t {
+		all += n
+	}
+	for name, n := range t {
+		if name != "" && n >= suspicious && 2*n > all {
+			return Share{name, n}
+		}
+	}
+	return Share{}
+}
+
+// Cause is a group of messages with its tenants.
+type Cause struct {
+	outbox.FailureGroup
+
+	Tenants Tally // of all its messages
+}
+
+// Causes joins the groups that differ only in their tenant, and returns the largest cause first.
+func Causes(groups []outbox.TenantFailures) (causes []Cause) {
+	index := map[[4]string]int{}
+	for _, g := range groups {
+		key := [4]string{g.Topic, g.Type, g.Category, g.Code}
+		i, known := index[key]
+		if !known {
+			index[key] = len(causes)
+			causes = append(causes, Cause{g.FailureGroup, Tally{g.TenantID: g.Count}})
+			continue
+		}
+		c := &causes[i]
+		c.Count += g.Count
+		c.Tenants[g.TenantID] += g.Count
+		c.SampleID = max(c.SampleID, g.SampleID)
+		if g.First.Before(c.First) {
+			c.First = g.First
+		}
+		if g.Last.After(c.Last) {
+			c.Last = g.Last
+		}
+	}
+	slices.SortFunc(causes, func(a, b Cause) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(b.SampleID, a.SampleID))
+	})
+	return causes
+}
+
+// WithoutTypes clears the types of groups, so that [Causes] joins them.
+func WithoutTypes(groups []outbox.TenantFailures) []outbox.TenantFailures {
+	for i := range groups {
+		groups[i].Type = ""
+	}
+	return groups
+}
+
+// causeLimit is the number of messages that MainCause reads.
+const causeLimit = 10_000
+
+// MainCause returns the most frequent cause of a topic's failing messages or, if rejected is set,
+// of those that were rejected in the last hour. It is zero if there are none. Like the statistics,
+// it does not count paused or throttled messages as failing. lanes are the held lanes.
+func MainCause(
+	db *gorm.DB, p outbox.Plugin, topic string, rejected bool, lanes []outbox.LaneState,
+) (Cause, error) {
+	f := outbox.Filter{
+		Topic: topic, Limit: causeLimit,
+		Statuses: []outbox.Status{outbox.StatusPending, outbox.StatusProcessing},
+	}
+	if rejected {
+		now, err := p.Now(db)
+		if err != nil {
+			return Cause{}, err
+		}
+		f.Statuses, f.EndedFrom = []outbox.Status{outbox.StatusRejected}, now.Add(-time.Hour)
+	}
+	groups, err := p.FailuresByTenant(db, f)
+	groups = slices.DeleteFunc(groups, func(g outbox.TenantFailures) bool {
+		return !rejected && suspended(g, lanes)
+	})
+	if causes := Causes(WithoutTypes(groups)); len(causes) > 0 {
+		return causes[0], err
+	}
+	return Cause{}, err
+}
+
+// suspended reports whether the messages of a group wait by design.
+func suspended(g outbox.TenantFailures, lanes []outbox.LaneState) bool {
+	return g.Category == string(policy.CategoryDeferred) ||
+		slices.ContainsFunc(lanes, func(l outbox.LaneState) bool {
+			its := l.TenantID != "" && l.TenantID == g.TenantID || l.Type != "" && l.Type == g.Type
+			return l.Topic == g.Topic && its &&
+				(l.Reason == policy.HoldPaused || l.Reason == policy.HoldRateLimited)
+		})
+}
+
+// Bouncing reports whether at least 5 % of at least 100 recently sent messages have bounced.
+func Bouncing(t outbox.TopicStats) bool {
+	return t.RecentSent >= 100 && 20*t.RecentBounced >= t.RecentSent
+}

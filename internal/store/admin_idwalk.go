@@ -1,0 +1,94 @@
+package store
+
+import (
+	"time"
+
+	"gorm.io/gorm"
+)
+
+const (
+	// searchFirst is the number of IDs that the first step of a search covers.
+	searchFirst = 25_000
+	// searchStep is how long a step should take.
+	searchStep = 100 * time.Millisecond
+)
+
+// idWalk reads the table in ranges of IDs, newest first. It adjusts their size so that each takes
+// about searchStep.
+type idWalk struct {
+	low, high int64 // the IDs that are left; high is exclusive
+	span      int64 // number of IDs in the next range
+}
+
+// newestIDs returns a walk over the IDs that the records of a filter can have. If before is not
+// zero, it leaves out that ID and the higher ones.
+func (s *Store) newestIDs(db *gorm.DB, f Filter, before int64) (idWalk, error) {
+	w := idWalk{span: searchFirst}
+	from, to, err := s.idLimits(db, f)
+	if err == nil {
+		err = selectIDRange.row(s, session(db), none{}, &w.low, &w.high)
+	}
+	w.low = max(w.low, from, f.IDFrom)
+	for _, end := range []int64{to, before} {
+		if end > 0 {
+			w.high = min(w.high, end)
+		}
+	}
+	return w, err
+}
+
+// idLimits converts the times of a filter into the lowest ID and an ID above the highest, because
+// the time of enqueue is not indexed. Zero means no limit. No record ends before it is enqueued, so
+// EndedTo also gives a limit.
+func (s *Store) idLimits(db *gorm.DB, f Filter) (from, to int64, err error) {
+	if !f.EnqueuedFrom.IsZero() {
+		from, err = s.firstSince(db, f.EnqueuedFrom.Add(-idSlack).UTC())
+	}
+	var end time.Time
+	for _, t := range []time.Time{f.EnqueuedBy, f.EnqueuedTo, f.EndedTo} {
+		if !t.IsZero() && (end.IsZero() || t.Before(end)) {
+			end = t
+		}
+	}
+	if err == nil && !end.IsZero() {
+		to, err = s.firstSince(db, end.Add(idSlack).UTC())
+		to = max(to, 1)
+	}
+	return from, to, err
+}
+
+// each calls read with the condition for each range, until it has read enough.
+func (w *idWalk) each(read func(ids condition) (enough bool, err error)) (err error) {
+	for enough := false; err == nil && !enough && w.high > w.low; {
+		began := time.Now()
+		from := max(w.low, w.high-w.span)
+		enough, err = read(condition{"id >= ? AND id < ?", []any{from, w.high}})
+		w.high, w.span = from, nextSpan(w.span, time.Since(began))
+	}
+	return err
+}
+
+// nextSpan returns how many IDs the next range covers after one that took so long.
+func nextSpan(span int64, took time.Duration) int64 {
+	switch {
+	case took < searchStep/10:
+		return 8 * span
+	case took < searchStep/2:
+		return 2 * span
+	case took > 2*searchStep:
+		return max(span/2, searchFirst/10)
+	default:
+		return span
+	}
+}
+
+// reached describes how far a walk has come.
+func (s *Store) reached(db *gorm.DB, w idWalk) (Found, error) {
+	if w.high <= w.low {
+		return Found{}, nil
+	}
+	var at storedTime
+	err := s.where(session(db), []condition{{"id >= ?", []any{w.high}}}).Order("id").Limit(1).
+		Select(s.engine.exact("created_at")).Row().Scan(&at)
+	return Found{Next: w.high, Since: at.UTC()}, err
+}

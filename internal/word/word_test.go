@@ -1,0 +1,41 @@
+package word
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestIn(t *testing.T) {
+	for _, c := range []struct {
+		word, in string
+		want     bool
+	}{
+		{"48213", "order:48213:confirmation", true}, {"48213", "Order #48213", true},
+		{"48213", "order_48213", true}, {"48213", "148213 and 48213", true},
+		{"48213", "148213", false}, {"48213", "482130", false}, {"48213", "A48213", false},
+		{"48213", "注文48213番", true}, {"東京", "東京都", true},
+		{"order:48213", "ORDER:48213:paid", true}, {"order:48213", "reorder:48213", false},
+		{"#48213", "order#48213", true}, {"1 1", "11 1 1", true},
+		{"müller", "Frau MÜLLER", true}, {"muller", "Müller", false}, {"ller", "Müller", false},
+		{"cafe", "cafe\u0301", false}, {"k", "\u212a", false}, {"a", "", false},
+		{"50%", "50% off", true}, {"5_%", "50% off", false},
+	} {
+		require.Equal(t, c.want, New(c.word).In(c.in), "%q in %q", c.word, c.in)
+	}
+}
+
+func TestInJSON(t *testing.T) {
+	for document, want := range map[string]bool{
+		`48213`: true, `{"a": [{"b": "Order\n48213"}]}`: true, `{"a": "\u003c48213\u003e"}`: true,
+		`{"48213": 1}`: false, `{"a": 148213}`: false, `{"a": 48213`: false, `null`: false,
+	} {
+		require.Equal(t, want, New("48213").InJSON([]byte(document)), document)
+	}
+	require.True(t, New("9007199254740993").InJSON([]byte(`[9007199254740993]`)))
+}
+
+func TestParts(t *testing.T) {
+	require.Equal(t, []string{"m", "ller", "50"}, New(`Müller <50%_\>`).Parts())
+	require.Empty(t, New("東京").Parts())
+}

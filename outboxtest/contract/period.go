@@ -1,0 +1,172 @@
+package contract
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/outboxtest"
+	"github.com/gorm-outbox/outbox/outboxtest/internal/table"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+func ofTenant(tenant string, n int) []outbox.Message {
+	all := mails(n)
+	for i := range all {
+		all[i].TenantID, all[i].Type = tenant, "receipt"
+	}
+	return all
+}
+
+// attemptAll attempts the due messages once. Each attempt ends with a category and a code.
+func attemptAll(t *testing.T, db *gorm.DB, category policy.Category, code string) {
+	t.Helper()
+	fail := outboxtest.Fail(policy.Failure{Category: category, Code: code})
+	once(t, db, configure(outboxtest.NewRecorder(fail, fail, fail, fail, fail)))
+}
+
+func causesOf(groups []outbox.TenantFailures) map[string]int64 {
+	counts := map[string]int64{}
+	for _, g := range groups {
+		counts[g.TenantID+" "+g.Category+"/"+g.Code] += g.Count
+	}
+	return counts
+}
+
+func checkFailuresByTenant(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	enqueue(t, db, append(ofTenant("acme", 1), ofTenant("globex", 2)...)...)
+	attemptAll(t, db, policy.CategoryNumber, "550")
+	enqueue(t, db, append(ofTenant("acme", 3), ofTenant("globex", 1)...)...)
+	attemptAll(t, db, policy.CategoryUnknown, "")
+	dead, err := outbox.FailuresByTenant(db, outbox.Filter{All: true})
+	require.NoError(t, err)
+	require.Equal(t, map[string]int64{"acme number/550": 1, "globex number/550": 2}, causesOf(dead))
+	same, err := outbox.Failures(db, outbox.Filter{TenantID: "globex"})
+	require.NoError(t, err)
+	require.Equal(t, same[0], dead[0].FailureGroup)
+
+	f := outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}}
+	failing, err := outbox.FailuresByTenant(db, f)
+	require.NoError(t, err)
+	require.Equal(t, map[string]int64{"acme unknown/": 3, "globex unknown/": 1}, causesOf(failing))
+	f.Limit = 2
+	failing, err = outbox.FailuresByTenant(db, f)
+	require.NoError(t, err)
+	require.True(t, failing[0].Capped)
+	_, err = outbox.FailuresByTenant(db, outbox.Filter{Statuses: []outbox.Status{outbox.StatusSent}})
+	require.ErrorIs(t, err, outbox.ErrInvalid)
+}
+
+// aroundNow returns a period of two buckets, of which the second contains the database's time.
+func aroundNow(t *testing.T, db *gorm.DB) outbox.PeriodOptions {
+	t.Helper()
+	now, err := outbox.Now(db)
+	require.NoError(t, err)
+	now = now.Truncate(time.Minute)
+	return outbox.PeriodOptions{
+		Topic: topic, From: now.Add(-90 * time.Minute), To: now.Add(30 * time.Minute), Step: time.Hour,
+	}
+}
+
+func checkPeriodMessages(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	o := aroundNow(t, db)
+	at := func(minutes int) time.Time { return o.From.Add(time.Duration(minutes)*time.Minute + time.Millisecond) }
+	sent := func(created, due, sent int) values {
+		return values{"status": "sent", "attempts": 1, "created_at": at(created), "due_at": at(due), "sent_at": at(sent)}
+	}
+	id := ids(enqueue(t, db, ofTenant("acme", 9)...))
+	change(t, db, sent(-1, -1, 30), id[0]) // before the period
+	change(t, db, sent(0, 0, 4), id[1], id[2])
+	change(t, db, values{"report_status": "bounced", "report_code": "5.1.1"}, id[2])
+	change(t, db, sent(1, 70, 71), id[3]) // scheduled
+	change(t, db, sent(59, 59, 65), id[4])
+	change(t, db, values{"status": "cancelled", "dead_at": at(80)}, id[5])
+	change(t, db, values{"status": "expired", "dead_at": at(80)}, id[6])
+	attemptAll(t, db, policy.CategorySuppressed, "unsubscribed")
+	enqueue(t, db, ofTenant("globex", 1)...)
+	attemptAll(t, db, policy.CategoryNumber, "550")
+	retried := ids(enqueue(t, db, ofTenant("globex", 3)...))
+	attemptAll(t, db, policy.CategoryUnknown, "")
+	change(t, db, dueNow, retried[:2]...)
+	once(t, db, configure(outboxtest.NewRecorder()))
+	waiting := ids(enqueue(t, db, ofTenant("acme", 2)...))
+	change(t, db, values{"due_at": at(80)}, waiting[0])
+
+	got, err := outbox.StatsByPeriod(db, o)
+	require.NoError(t, err)
+	require.Equal(t, map[string]int64{
+		"acme bounced/5.1.1": 1, "acme /": 2, "acme expired/": 1, "globex number/550": 1, "globex unknown/": 3,
+	}, causesOf(got.Causes))
+	require.Contains(t, retried, got.Causes[0].SampleID)
+	require.EqualValues(t, 2, got.Buckets[0].Affected)
+	require.EqualValues(t, 6, got.Buckets[1].Affected)
+	got.Causes, got.Buckets, got.CountedSince = nil, nil, time.Time{}
+	require.Equal(t, outbox.PeriodStats{Sent: 3, Late: 3, Waiting: 3, Dead: 2, Suppressed: 2, Bounced: 1}, got)
+
+	o.Topic = "other"
+	got, err = outbox.StatsByPeriod(db, o)
+	require.NoError(t, err)
+	require.Zero(t, got.Sent+got.Late+got.Waiting+got.Dead)
+}
+
+func checkPeriodAttempts(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	now := aroundNow(t, db).To
+	o := outbox.PeriodOptions{Topic: topic, From: now.Add(-7 * 24 * time.Hour), To: now, Step: 100 * time.Hour}
+	got, err := outbox.StatsByPeriod(db, o)
+	require.NoError(t, err)
+	require.Zero(t, got.CountedSince)
+
+	minutes := table.Plain(db).Table(table.Locate(db, outbox.Plugin{}).Table + "_minutes").Session(&gorm.Session{})
+	add := func(topic string, after time.Duration, sent, failed int) {
+		require.NoError(t, minutes.Create(map[string]any{
+			"minute": o.From.Add(after).Unix() / 60, "topic": topic, "sent": sent, "failed": failed,
+		}).Error)
+	}
+	add(topic, -2*24*time.Hour, 1000, 0) // the processor deletes it
+	add(topic, -time.Minute, 100, 0)
+	add(topic, 0, 1, 2)
+	add(topic, 100*time.Hour-time.Minute, 10, 20)
+	add(topic, 100*time.Hour, 3, 4)
+	add("other", 0, 5, 0)
+	enqueue(t, db, mails(1)...)
+	once(t, db, configure(outboxtest.NewRecorder()))
+
+	got, err = outbox.StatsByPeriod(db, o)
+	require.NoError(t, err)
+	require.Equal(t, []outbox.PeriodBucket{
+		{Start: o.From, Sent: 11, Failed: 22}, {Start: o.From.Add(100 * time.Hour), Sent: 4, Failed: 4},
+	}, got.Buckets)
+	require.Equal(t, o.From.Add(-time.Minute), got.CountedSince)
+	got, err = outbox.StatsByPeriod(db, outbox.PeriodOptions{From: o.From.Add(time.Second), To: o.From.Add(2 * time.Second)})
+	require.NoError(t, err)
+	require.Equal(t, []outbox.PeriodBucket{{Start: o.From, Sent: 6, Failed: 2}}, got.Buckets)
+
+	for _, wrong := range []outbox.PeriodOptions{
+		{}, {From: now}, {To: now}, {From: now, To: o.From}, {From: o.From, To: now, Step: time.Minute},
+		{From: o.From, To: now, Step: time.Hour + time.Second}, {From: o.From, To: now, Step: -time.Hour},
+		{From: o.From, To: now, Topic: "a\x00"},
+	} {
+		_, err := outbox.StatsByPeriod(db, wrong)
+		require.ErrorIs(t, err, outbox.ErrInvalid, fmt.Sprint(wrong))
+	}
+}
+
+func checkPeriodOfATenant(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	o := aroundNow(t, db)
+	id := ids(enqueue(t, db, append(ofTenant("acme", 2), ofTenant("globex", 3)...)...))
+	attemptAll(t, db, policy.CategoryUnknown, "503")
+	change(t, db, values{"created_at": longAgo}, id[0])
+	o.TenantID = "acme"
+	got, err := outbox.StatsByPeriod(db, o)
+	require.NoError(t, err)
+	require.Equal(t, outbox.PeriodBucket{Start: o.From.Add(time.Hour), Failed: 2, Affected: 1}, got.Buckets[1])
+	require.Equal(t, map[string]int64{"acme unknown/503": 1}, causesOf(got.Causes))
+	require.Zero(t, got.CountedSince)
+}
