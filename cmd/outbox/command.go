@@ -26,10 +26,10 @@ type command struct {
 // commands returns all commands in the order of the overview.
 func commands() []command {
 	return []command{
-		migrateCommand, sqlCommand, statsCommand, failuresCommand, listCommand, explainCommand,
-		redriveCommand, sendAgainCommand, redactCommand, purgeCommand, cancelCommand,
-		reviseCommand, releaseCommand, pauseCommand, resumeCommand, lanesCommand, rateCommand,
-		workersCommand, operationsCommand, serveCommand,
+		migrateCommand, sqlCommand, statsCommand, failuresCommand, listCommand, searchCommand,
+		explainCommand, redriveCommand, sendAgainCommand, redactCommand, purgeCommand,
+		cancelCommand, reviseCommand, releaseCommand, pauseCommand, resumeCommand, lanesCommand,
+		rateCommand, workersCommand, operationsCommand, serveCommand,
 	}
 }
 

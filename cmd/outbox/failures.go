@@ -20,7 +20,8 @@ rejected and failed messages. The second shows messages waiting for a retry, wit
 when they were first due. Without filters, all messages are grouped.
 
 To retry a group, pass its values to "outbox redrive", adding --no-code if it has no code. To
-see why one of its messages failed, pass the SAMPLE to "outbox explain".
+see why one of its messages failed, pass the SAMPLE to "outbox explain". If one tenant has most
+of a group, a note on stderr names it.
 
 Counting stops at --limit. Dead messages are counted newest first. Messages waiting for a
 retry are counted oldest first, and the limit applies per topic.
@@ -53,12 +54,15 @@ type failuresList struct {
 	count  string // head of the first column
 	read   func(*gorm.DB, outbox.Filter) ([]outbox.FailureGroup, error)
 	groups []outbox.FailureGroup
+
+	waiting bool // its messages wait for a retry
 }
 
 // failures prints both lists. JSON has only one, because scripts take its groups for dead messages.
 func (c *call) failures(ctx context.Context, o failuresOptions) error {
 	lists := []failuresList{
-		{count: "COUNT", read: c.plugin.Failures}, {count: "WAITING", read: c.plugin.Failing},
+		{count: "COUNT", read: c.plugin.Failures},
+		{count: "WAITING", read: c.plugin.Failing, waiting: true},
 	}
 	switch {
 	case o.failing:
@@ -85,6 +89,7 @@ func (c *call) failures(ctx context.Context, o failuresOptions) error {
 		if err == nil && slices.ContainsFunc(all, capped) {
 			c.note("counting stopped at the limit: there may be more messages")
 		}
+		c.noteSuspects(db, o.filter, lists)
 		return err
 	})
 }

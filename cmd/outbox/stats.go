@@ -51,8 +51,8 @@ last_served_at, rejecting, recent_reported_failed}.
 --check is for monitoring. It exits with 4 if a topic has no processor, a message due for 5
 minutes, a provider that has been failing for 15 minutes, a blocked ordering key, or many
 rejected or expired messages in the last hour. It ignores a paused topic, and a throttled one
-for an hour. It exits with 1 if a database does not respond. JSON: an array of the problems as
-strings.
+for an hour. It exits with 1 if a database does not respond. If one tenant has most of a problem,
+a note on stderr names it. JSON: an array of the problems as strings.
 
 With --topic, it also shows the tenants that enqueued most of the topic's newest messages.
 JSON: {stats, messages, since, tenants}. stats is an array as above, and tenants is an array
@@ -121,10 +121,12 @@ func (c *call) check(ctx context.Context, topic string) error {
 			return err
 		}
 		problems := []string{}
+		var troubled []outbox.TopicStats
 		for _, t := range topics {
 			problem := problemOf(t, outages[t.Topic])
 			if problem != "" && (topic == "" || topic == t.Topic) {
 				problems = append(problems, t.Topic+": "+problem)
+				troubled = append(troubled, t)
 			}
 		}
 		err = c.print(problems, func(w io.Writer) {
@@ -132,6 +134,9 @@ func (c *call) check(ctx context.Context, topic string) error {
 				row(w, problem)
 			}
 		})
+		for _, t := range troubled {
+			c.noteMainSuspect(db, t, outages[t.Topic])
+		}
 		if err == nil && len(problems) > 0 {
 			err = remainsError("the outbox needs attention")
 		}

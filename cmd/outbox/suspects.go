@@ -1,0 +1,57 @@
+package main
+
+import (
+	"strings"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
+	"gorm.io/gorm"
+)
+
+// The notes in this file are hints for a person. They change neither the output nor the exit code,
+// so their errors are ignored.
+
+// noteSuspects names the tenants that have most of a cause in the lists of "outbox failures".
+func (c *call) noteSuspects(db *gorm.DB, f outbox.Filter, lists []failuresList) {
+	if c.json || f.TenantID != "" {
+		return
+	}
+	for _, list := range lists {
+		if len(list.groups) == 0 {
+			continue
+		}
+		f, state := f, "dead"
+		if list.waiting {
+			f.All, state = false, "waiting"
+			f.Statuses = []outbox.Status{outbox.StatusPending, outbox.StatusProcessing}
+		}
+		groups, _ := c.plugin.FailuresByTenant(db, f)
+		for _, cause := range health.Causes(groups) {
+			c.noteSuspect(cause, state)
+		}
+	}
+}
+
+// noteMainSuspect names the tenant that has most of the messages for which a topic needs attention.
+func (c *call) noteMainSuspect(db *gorm.DB, t outbox.TopicStats, outage bool) {
+	rejected := t.Rejecting && !outage
+	if c.json || !rejected && t.Failing == 0 {
+		return
+	}
+	state := "waiting"
+	if rejected {
+		state = "rejected"
+	}
+	lanes, _ := c.plugin.Lanes(db)
+	cause, _ := health.MainCause(db, c.plugin, t.Topic, rejected, lanes)
+	c.noteSuspect(cause, state)
+}
+
+func (c *call) noteSuspect(cause health.Cause, state string) {
+	if suspect := cause.Tenants.Suspect(); suspect.Count > 0 {
+		c.note(`%s: %s messages %s with %s, %d of them for %s; see "outbox pause --help"`,
+			clean(strings.TrimSpace(cause.Topic+" "+cause.Type)), count(cause.Count, cause.Capped),
+			state, clean(strings.TrimSpace(cause.Category+" "+cause.Code)),
+			suspect.Count, clean(suspect.Name))
+	}
+}
