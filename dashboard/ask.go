@@ -15,11 +15,11 @@ import (
 
 // ask reads a new answer from the database. It keeps the parts of the last one that are still good.
 func (h *Handler) ask(db *gorm.DB, last snapshot) snapshot {
-	now := snapshot{dead: last.dead, old: last.old}
+	now := snapshot{dead: last.dead, old: last.old, diagnoses: last.diagnoses}
 	now.topics, now.err = h.options.Plugin.StatsUpTo(db, countLimit)
 	for _, more := range []func(*gorm.DB, *snapshot) error{
 		h.countMoreDead, h.readLanes, h.readMinutes, h.countOld, h.explainLate,
-		h.findOutages, h.findDeadWorkers,
+		h.findOutages, h.findDeadWorkers, h.diagnose,
 	} {
 		if now.err == nil {
 			now.err = more(db, &now)

@@ -42,6 +42,12 @@ func newAgeChart(samples []sample, topic string, now time.Time) ageChart {
 	return c
 }
 
+// Shows reports whether a message has waited, and the line covers five minutes. The samples are
+// kept in memory, so there are none after a restart.
+func (c ageChart) Shows() bool {
+	return c.Max >= time.Second && strings.Count(c.Line, "L") >= int(5*time.Minute/sampleInterval)
+}
+
 // attemptChart is the number of attempts of a topic in each minute of the last hour, as bars. Sent
 // and Failed are the paths of an SVG.
 type attemptChart struct {

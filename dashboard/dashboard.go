@@ -52,7 +52,8 @@ type Options struct {
 	Authorize func(r *http.Request, a Action) error
 	// Reveal decides whether the request's user may see a record's recipient, payload and headers.
 	// Those fields are empty in the record that it receives. The user still has to request them,
-	// and each request is logged. If nil, nobody may see them.
+	// and each request is logged to Logger. Searches match private data only for such a user. If
+	// nil, nobody may see them.
 	Reveal func(r *http.Request, record outbox.Record) bool
 	// Actor returns the name of the request's user, for the log and for pause notes. If nil, no
 	// names are logged.
@@ -60,8 +61,8 @@ type Options struct {
 	// Plugin selects the outbox if the database has several. The zero value selects the default
 	// outbox, or the only one.
 	Plugin outbox.Plugin
-	// Logger receives database errors, and one line for each change and each revealed record. If
-	// nil, nothing is logged.
+	// Logger receives database errors, and one line for each change, revealed record and search of
+	// private data. If nil, nothing is logged.
 	Logger *slog.Logger
 	// TrustedOrigins are additional origins that may submit forms to the dashboard, such as
 	// "https://admin.example.com". They are needed only if a proxy rewrites the Host header.
@@ -76,7 +77,8 @@ type Handler struct {
 	db       *gorm.DB
 	overview statistics
 
-	tenants    tenantShares
+	tenants    cache[outbox.TenantShares]
+	lastHours  cache[*period]
 	operations operations
 	noMinutes  sync.Once // for its line in the log
 }

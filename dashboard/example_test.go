@@ -39,7 +39,7 @@ func Example() {
 }
 
 // The application authenticates its users. Here, everyone may view, and admins may also pause,
-// redrive, cancel and purge.
+// redrive, cancel, purge and see private data.
 func ExampleNew() {
 	db, err := gorm.Open(sqlite.Open("file:/example?vfs=memdb"), &gorm.Config{})
 	check(err)
@@ -53,6 +53,7 @@ func ExampleNew() {
 			}
 			return errors.New("only admins may change something")
 		},
+		Reveal: func(r *http.Request, _ outbox.Record) bool { return user(r) == "admin" },
 		Actor:  user,
 		Logger: slog.Default(),
 	})

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"net/url"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"gorm.io/gorm"
 )
 
@@ -17,7 +19,11 @@ type failures struct {
 	Failing []failureGroup `json:"failing"` // messages that wait for a retry
 	Query   url.Values     `json:"-"`       // the filter
 
-	Problem string `json:"-"` // why there is no answer to it
+	Suspects []suspect `json:"suspects,omitempty"` // only without a tenant
+	Period   *period   `json:"period,omitempty"`   // only with a time of the failure
+	Bounces  *bounces  `json:"bounces,omitempty"`  // only with a tenant, and without a period
+
+	Problem string `json:"-"` // why there is no answer to the filter
 }
 
 // failureGroup is a cause with its share of the largest group.
@@ -25,17 +31,19 @@ type failureGroup struct {
 	outbox.FailureGroup
 	Share int64   `json:"-"` // percent
 	In    []place `json:"-"` // only in a Fleet
+
+	tenants health.Tally
 }
 
 func (h *Handler) failuresPage(r *http.Request) (view, error) {
-	page := view{Template: "failures", Title: "Failures", Live: true}
+	page := view{Template: "failures", Title: "Failures"}
 	data := failures{Query: filterQuery(r.URL.Query())}
 	f, err := parseFilter(r.URL.Query())
 	if err == nil {
 		err = data.read(h.db.WithContext(r.Context()), h.options.Plugin, f)
 	}
+	page.Live = err == nil && data.Period == nil && data.Bounces == nil // these scan sent messages
 	if err != nil {
-		page.Live = false
 		if page.Status, data.Problem, err = h.problem(r, err); err != nil {
 			return view{}, err
 		}
@@ -47,29 +55,100 @@ func (h *Handler) failuresPage(r *http.Request) (view, error) {
 // read reads the groups that a filter selects. Messages that wait for a retry have neither ended
 // nor a status that a filter for dead ones can have.
 func (f *failures) read(db *gorm.DB, p outbox.Plugin, selected outbox.Filter) error {
-	dead, err := p.Failures(db, selected)
+	if slices.ContainsFunc(selected.Statuses, func(s outbox.Status) bool { return !s.Dead() }) {
+		_, err := p.Failures(db, selected) // it says what is wrong with them
+		return err
+	}
+	dead, err := p.FailuresByTenant(db, selected)
 	if err != nil {
 		return err
 	}
-	f.Groups = withShares(dead)
-	f.Failing = withShares(nil)
-	ended := !selected.EndedFrom.IsZero() || !selected.EndedTo.IsZero() || selected.BlocksKey
-	if selected.Statuses == nil && !ended {
-		failing, err := p.Failing(db, selected)
-		f.Failing = withShares(failing)
+	f.Groups, f.Failing = f.group(dead, true), []failureGroup{}
+	if !selected.EndedFrom.IsZero() || !selected.EndedTo.IsZero() {
+		return f.readPeriod(db, p, selected)
+	}
+	if selected.Statuses != nil || selected.BlocksKey {
+		return nil
+	}
+	selected.All = false
+	selected.Statuses = []outbox.Status{outbox.StatusPending, outbox.StatusProcessing}
+	failing, err := p.FailuresByTenant(db, selected)
+	f.Failing = f.group(failing, false)
+	if err != nil || selected.TenantID == "" {
 		return err
 	}
-	return nil
+	bounced, err := readBounces(
+		db, p, outbox.Filter{Topic: selected.Topic, TenantID: selected.TenantID}, true,
+	)
+	f.Bounces = &bounced
+	return err
 }
 
-func withShares(groups []outbox.FailureGroup) []failureGroup {
+// readPeriod adds what else happened in the period of a filter. Without a start, that is the week
+// before its end.
+func (f *failures) readPeriod(db *gorm.DB, p outbox.Plugin, selected outbox.Filter) (err error) {
+	o := outbox.PeriodOptions{
+		Topic: selected.Topic, TenantID: selected.TenantID,
+		From: selected.EndedFrom, To: selected.EndedTo,
+	}
+	if o.To.IsZero() {
+		if o.To, err = p.Now(db); err != nil {
+			return err
+		}
+	}
+	o.From = cmp.Or(o.From, o.To.Add(-week))
+	if o.From.Before(o.To) && o.From.Unix() >= 0 {
+		f.Period, err = readPeriod(db, p, o)
+	}
+	return err
+}
+
+// group joins the tenants of each cause, and notes its suspect.
+func (f *failures) group(groups []outbox.TenantFailures, dead bool) []failureGroup {
 	found := []failureGroup{}
-	for _, g := range groups {
-		found = append(found, failureGroup{
-			FailureGroup: g, Share: max(1, 100*g.Count/groups[0].Count),
-		})
+	causes := health.Causes(groups)
+	for _, c := range causes {
+		g := failureGroup{FailureGroup: c.FailureGroup, Share: max(1, 100*c.Count/causes[0].Count)}
+		if !f.Query.Has("tenant") {
+			g.tenants = c.Tenants
+			if s := suspectOf(c, dead); s.Count > 0 {
+				f.Suspects = append(f.Suspects, s)
+			}
+		}
+		found = append(found, g)
 	}
 	return found
+}
+
+// Suspect returns the tenant that has most of the group's messages, or the zero Share.
+func (g failureGroup) Suspect() health.Share { return g.tenants.Suspect() }
+
+// Sources returns the page of failures of each database.
+func (l layout) Sources() []layout {
+	if l.Parts != nil {
+		return l.Databases()
+	}
+	return []layout{l}
+}
+
+// Troubled reports whether a page of failures has found a problem besides its groups.
+func (l layout) Troubled() bool {
+	return slices.ContainsFunc(l.Sources(), func(page layout) bool {
+		f := page.Data.(failures)
+		return f.Period != nil && f.Period.Troubled() || f.Bounces != nil && f.Bounces.Count > 0
+	})
+}
+
+// Incomplete reports whether a page of failures may have missed a problem.
+func (l layout) Incomplete() bool {
+	return len(l.Parts.answered()) < len(l.Parts) ||
+		slices.ContainsFunc(l.Sources(), func(page layout) bool {
+			f := page.Data.(failures)
+			if f.Period != nil {
+				return !f.Period.Counted() || f.Period.Partial() || !f.Query.Has("ended_from")
+			}
+			return f.Bounces != nil && f.Bounces.Capped
+		})
 }
 
 // Chips returns the parts of the filter.
@@ -97,7 +176,7 @@ func failedLabel(label string) string { return strings.Replace(label, "Finished"
 // Rest returns the parameters that the form of the page has no field for.
 func (f failures) Rest() url.Values {
 	q := maps.Clone(f.Query)
-	for _, name := range []string{"topic", "ended_from", "ended_to"} {
+	for _, name := range []string{"topic", "tenant", "ended_from", "ended_to"} {
 		delete(q, name)
 	}
 	return q

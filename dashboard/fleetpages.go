@@ -55,7 +55,7 @@ func joinFailures(page *view, answered parts) {
 // addGroups adds the groups of a database to those of others. The largest comes first.
 func addGroups(all []failureGroup, of part, groups []failureGroup) []failureGroup {
 	for _, g := range groups {
-		g.In = []place{{of, g.Count}}
+		g.In, g.tenants = []place{{of, g.Count}}, maps.Clone(g.tenants)
 		if i := slices.IndexFunc(all, g.sameCause); i >= 0 {
 			all[i].add(g)
 		} else {
@@ -78,6 +78,9 @@ func (g *failureGroup) add(other failureGroup) {
 	g.Count += other.Count
 	g.Capped = g.Capped || other.Capped
 	g.In = append(g.In, other.In...)
+	for tenant, n := range other.tenants {
+		g.tenants[tenant] += n
+	}
 	if other.First.Before(g.First) {
 		g.First = other.First
 	}

@@ -36,6 +36,7 @@ var functions = template.FuncMap{
 	"undelivered": undelivered,
 	"lower":       strings.ToLower,
 	"record":      recordPath,
+	"meaning":     meaning,
 }
 
 // recordPath returns the path of the page of a record.

@@ -25,7 +25,7 @@ var (
 		height aria-label aria-current aria-pressed aria-hidden aria-describedby hidden data-live
 		viewBox preserveAspectRatio role d rx scope datetime title method action formaction value list
 		inputmode pattern autocomplete required maxlength placeholder selected tabindex max min step
-		checked`)
+		checked open`)
 )
 
 // A message can contain anything, and so can a link that somebody sends.

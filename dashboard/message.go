@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -87,6 +88,16 @@ func (m message) Why() string {
 	return text
 }
 
+// Category returns the category of the last failure, even if the message was sent afterwards.
+func (m message) Category() string {
+	for _, a := range slices.Backward(m.History) {
+		if a.Category != "" && text(m.LastErrorCategory) == "" {
+			return string(a.Category)
+		}
+	}
+	return text(m.LastErrorCategory)
+}
+
 // Replaced returns the id of the record that the message replaces or repeats, or nil.
 func (m message) Replaced() *int64 {
 	if m.Replaces == nil || *m.Replaces == 0 || *m.Replaces == m.ID {
@@ -148,7 +159,7 @@ func (m message) PrettyPayload() string {
 
 // event is an entry of the timeline.
 type event struct {
-	At     time.Time
+	At     time.Time // zero if it is unknown
 	Title  string
 	Detail string
 	Tone   string // CSS class
@@ -158,6 +169,9 @@ type event struct {
 // Timeline returns what happened to the message and what comes next.
 func (m message) Timeline() []event {
 	events := []event{{At: m.CreatedAt, Title: "Enqueued", Tone: "calm"}}
+	if len(m.History) > 0 && m.History[0].Attempt > 1 {
+		events = append(events, event{Title: forgotten(m.History[0].Attempt - 1), Tone: "calm"})
+	}
 	ended := false
 	for _, a := range m.History {
 		e := event{At: a.At, Title: "Attempt " + strconv.Itoa(a.Attempt) + " ", Tone: "warn"}
@@ -166,8 +180,10 @@ func (m message) Timeline() []event {
 			e.Title, e.Tone = e.Title+"was accepted by the provider", "good"
 		case a.Status == outbox.StatusProcessing:
 			e.Title += "never reported an outcome"
-		case a.Status.Dead():
-			e.Title, e.Tone = e.Title+"failed, "+string(a.Status), "bad"
+		case a.Status == outbox.StatusRejected:
+			e.Title, e.Tone = e.Title+"failed permanently", "bad"
+		case a.Status == outbox.StatusFailed:
+			e.Title, e.Tone = e.Title+"failed, and the outbox gave up", "bad"
 		default:
 			e.Title += "failed, to be retried"
 		}
@@ -192,6 +208,14 @@ func (m message) Timeline() []event {
 		events = append(events, e)
 	}
 	return events
+}
+
+// forgotten says that the history lacks the first n attempts.
+func forgotten(n int) string {
+	if n == 1 {
+		return "Attempt 1 is no longer kept"
+	}
+	return fmt.Sprintf("Attempts 1 to %d are no longer kept", n)
 }
 
 // state returns the entry of the timeline for the current status.

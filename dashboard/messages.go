@@ -23,6 +23,10 @@ type messages struct {
 	// Partial reports that the search has stopped before the page was full, because it took long.
 	// Next continues it. With the parameter "search=all", it does not stop.
 	Partial bool `json:"partial"`
+	// Total counts the matches on this page and the later ones. A script has to ask for it.
+	Total *int64 `json:"total,omitempty"`
+	// TotalCapped reports that there may be more.
+	TotalCapped bool `json:"total_capped,omitempty"`
 
 	Since time.Time `json:"-"` // if Partial: messages that were enqueued since then were searched
 
@@ -65,29 +69,35 @@ func (h *Handler) find(r *http.Request, q url.Values) (messages, error) {
 	if err != nil {
 		return messages{}, err
 	}
-	data, err := h.list(h.db.WithContext(r.Context()), f, after, q.Get("search") == "all")
+	f.Limit = pageSize
+	o := outbox.SearchOptions{Filter: f, After: after, Count: wantsMore(r, q, "count")}
+	search := h.options.Plugin.Search
+	if q.Get("search") == "all" {
+		search = h.searchAll
+	}
+	found, err := search(h.db.WithContext(r.Context()), o)
+	data := newMessages(found)
 	data.First = after.ID == 0
+	if o.Count {
+		data.setTotal(found)
+	}
 	return data, err
 }
 
-// list returns the records of a page. Without all, it does not search the whole table if that takes
-// longer than a moment.
-func (h *Handler) list(
-	db *gorm.DB, f outbox.Filter, after outbox.Record, all bool,
-) (page messages, err error) {
-	f.Limit = pageSize
-	if !all {
-		found, err := h.options.Plugin.Search(db, outbox.SearchOptions{Filter: f, After: after})
-		return newMessages(found), err
-	}
-	f.Limit++ // one more tells whether there is a next page
-	found := outbox.SearchResult{}
-	found.Records, err = h.options.Plugin.List(db, outbox.ListOptions{Filter: f, After: after})
+// searchAll is like Search, but does not stop until the page is full, and counts no further.
+func (h *Handler) searchAll(
+	db *gorm.DB, o outbox.SearchOptions,
+) (found outbox.SearchResult, err error) {
+	o.Filter.Limit++ // one more tells whether there is a next page
+	found.Records, err = h.options.Plugin.List(
+		db, outbox.ListOptions{Filter: o.Filter, After: o.After},
+	)
+	found.Total = int64(len(found.Records))
 	if len(found.Records) > pageSize {
 		found.Records = found.Records[:pageSize]
-		found.Next = found.Records[pageSize-1]
+		found.Next, found.TotalCapped = found.Records[pageSize-1], true
 	}
-	return newMessages(found), err
+	return found, err
 }
 
 // newMessages returns a page with the result of a search.
@@ -104,6 +114,32 @@ func newMessages(found outbox.SearchResult) messages {
 		page.Since = found.Since
 	}
 	return page
+}
+
+func (m *messages) setTotal(found outbox.SearchResult) {
+	m.Total, m.TotalCapped = &found.Total, found.TotalCapped
+}
+
+// Matching says how many messages match.
+func (m messages) Matching() string { return m.matching(0) }
+
+// matching is like Matching, but leaves out some.
+func (m messages) matching(except int64) string {
+	if m.Total == nil {
+		return ""
+	}
+	n := *m.Total - except
+	text := count(n)
+	if m.TotalCapped {
+		text = "At least " + text
+	}
+	if !m.First {
+		text += " more"
+	}
+	if n == 1 {
+		return text + " message matches."
+	}
+	return text + " messages match."
 }
 
 // cursor returns the position of a record as text: its id, the time that orders it, and its topic.

@@ -19,6 +19,9 @@ type overview struct {
 	Old    int64              `json:"-"`   // records that ended long ago, at most countLimit
 	Since  time.Time          `json:"-"`   // start of the charts
 
+	Suspects []suspect `json:"suspects,omitempty"` // of the topics that need attention
+	Bounces  []bounces `json:"bounces,omitempty"`  // of the last hour, where there are many
+
 	Rates       []outbox.TenantRate `json:"-"`
 	DeadWorkers []outbox.Worker     `json:"-"` // only those that hold leases
 }
@@ -36,8 +39,15 @@ func (h *Handler) overviewPage(r *http.Request) (view, error) {
 	if len(samples) > 0 {
 		data.Since = samples[0].at
 	}
-	for _, t := range now.topics {
-		data.Topics = append(data.Topics, newTopic(t, now, samples))
+	for _, stats := range now.topics {
+		t := newTopic(stats, now, samples)
+		data.Topics = append(data.Topics, t)
+		if t.Suspect.Count > 0 {
+			data.Suspects = append(data.Suspects, t.Suspect)
+		}
+		if t.Bouncing() {
+			data.Bounces = append(data.Bounces, t.Bounces)
+		}
 	}
 	if i := worst(now.topics); i >= 0 {
 		data.Worst = &data.Topics[i]
@@ -77,6 +87,13 @@ func (l layout) Topics() (rows []topicRow) {
 	}
 	slices.SortStableFunc(rows, func(a, b topicRow) int { return worstFirst(a.topic, b.topic) })
 	return rows
+}
+
+// Suspicious returns the topics of all databases that have a suspect or many bounces.
+func (l layout) Suspicious() []topicRow {
+	return slices.DeleteFunc(l.Topics(), func(t topicRow) bool {
+		return t.Suspect.Count == 0 && !t.Bouncing()
+	})
 }
 
 // urgency orders the tones of topics.

@@ -14,7 +14,7 @@ var selectorNames = []string{"found", "recipient_of", "owner"}
 // optionNames are the other parameters. In a Fleet, a colon and a database can follow some.
 var optionNames = []string{
 	"after", "search", "text", "until", "count", "more", "typed", "rate", "for", "note",
-	"per_minute",
+	"per_minute", "words", "last",
 }
 
 // checkParameters refuses a request with a parameter that would be ignored, because without it more

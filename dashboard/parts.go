@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -46,6 +47,9 @@ func (q question) ask(h *Handler, r *http.Request) (p part) {
 		}
 		p.Result = p.view.Data
 	}()
+	if !wantsJSON(r) {
+		r = r.WithContext(context.WithValue(r.Context(), forPerson{}, true))
+	}
 	r.Header.Set("Accept", "application/json") // for errors, instead of pages that show them
 	p.view, err = q(h, r)
 	return p

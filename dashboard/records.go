@@ -3,25 +3,58 @@ package dashboard
 import (
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/gorm-outbox/outbox"
 )
 
 // table is a list of records with the actions on them.
 type table struct {
-	Records []outbox.Record
-	Query   url.Values // the filter of the page, which the actions keep
-	Found   bool       // without ticks, the actions are for these records
-	Page    layout
+	Records  []outbox.Record
+	Query    url.Values         // the filter of the page, which the actions keep
+	Found    bool               // without ticks, the actions are for these records
+	ReadOnly bool               // it offers no actions
+	Matches  map[int64][]string // of a search
+	Page     layout
 }
 
 // Table returns the list of a page of messages.
 func (l layout) Table() table {
 	if m, ok := l.Data.(messages); ok {
-		return table{m.Records, m.Query, false, l}
+		return table{Records: m.Records, Query: m.Query, Page: l}
 	}
 	s := l.Data.(searched)
-	return table{s.Records, s.Query, true, l}
+	matches, _ := s.split()
+	return table{Records: matches, Query: s.Query, Found: true, Matches: s.Matches, Page: l}
+}
+
+// Unrelated returns the list of the record whose id is the number that a search has also found
+// elsewhere.
+func (l layout) Unrelated() table {
+	s := l.Data.(searched)
+	_, unrelated := s.split()
+	return table{Records: unrelated, ReadOnly: true, Matches: s.Matches, Page: l}
+}
+
+// Keys returns the key of a record: its idempotency key, and its ordering key if that has matched
+// or is the only one.
+func (t table) Keys(r outbox.Record) (keys []string) {
+	if r.IdempotencyKey != nil {
+		keys = append(keys, *r.IdempotencyKey)
+	}
+	if r.OrderingKey != nil && (keys == nil || slices.Contains(t.Matches[r.ID], "ordering_key")) {
+		keys = append(keys, *r.OrderingKey)
+	}
+	return slices.Compact(keys)
+}
+
+// Matched says where a search has found its text in a record.
+func (t table) Matched(r outbox.Record) string {
+	var names []string
+	for _, column := range t.Matches[r.ID] {
+		names = append(names, matchNames[column])
+	}
+	return strings.Join(names, ", ")
 }
 
 // button is the button of an action on the records of a list.
@@ -32,6 +65,9 @@ type button struct {
 
 // Buttons returns the actions that the user may perform on the records of the list.
 func (t table) Buttons() (buttons []button) {
+	if t.ReadOnly {
+		return nil
+	}
 	verbs := []Verb{Redrive, Cancel, Purge}
 	if t.Found {
 		verbs = []Verb{Redrive, sendAgain, Cancel, redact, Purge}
@@ -44,7 +80,7 @@ func (t table) Buttons() (buttons []button) {
 		if t.allows(verb) && t.Page.May(verb, t.Query.Get("topic"), t.Query.Get("tenant")) {
 			b := button{Path: string(verb), Text: textOf(verb, t.Query).Name}
 			if s, ok := t.Page.Data.(searched); ok && verb == redact {
-				b.RecipientOf = s.byRecipient
+				b.RecipientOf = s.byRecipient()
 			}
 			buttons = append(buttons, b)
 		}

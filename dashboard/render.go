@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"html/template"
 	"io/fs"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -100,6 +101,11 @@ func (l layout) May(verb Verb, topic, tenant string) bool {
 	return l.site.options.Authorize(l.request, action) == nil
 }
 
+// Logs reports whether requests for private data are logged.
+func (l layout) Logs() bool {
+	return l.site.options.Logger.Enabled(l.request.Context(), slog.LevelInfo)
+}
+
 // Database returns the name of the page's database in a Fleet, or "".
 func (l layout) Database() string { return l.site.database }
 
@@ -118,7 +124,8 @@ var templates = sync.OnceValue(parseTemplates)
 
 func parseTemplates() map[string]*template.Template {
 	base := template.Must(template.New("layout").Funcs(functions).
-		ParseFS(templateFiles, "templates/layout.html", "templates/parts.html"))
+		ParseFS(templateFiles, "templates/layout.html", "templates/parts.html",
+			"templates/summary.html"))
 	pages := map[string]*template.Template{}
 	for _, pattern := range []string{"templates/*.html", "templates/fleet/*.html"} {
 		files, _ := fs.Glob(templateFiles, pattern) // embedded
@@ -258,6 +265,15 @@ func root(r *http.Request) string {
 func wantsJSON(r *http.Request) bool {
 	accept := r.Header.Get("Accept")
 	return strings.Contains(accept, "application/json") && !strings.Contains(accept, "text/html")
+}
+
+// forPerson is the key in the context of a request that a Fleet makes to build a page for a person.
+type forPerson struct{}
+
+// wantsMore reports whether a response includes what scripts get only if they set a parameter to 1.
+func wantsMore(r *http.Request, q url.Values, parameter string) bool {
+	asked, _ := strconv.ParseBool(q.Get(parameter))
+	return asked || !wantsJSON(r) || r.Context().Value(forPerson{}) != nil
 }
 
 // goTo sends a browser to a page, which is a path relative to the overview. Other clients get data.

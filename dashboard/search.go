@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
@@ -14,15 +13,18 @@ import (
 type searched struct {
 	messages
 
-	Text string `json:"-"` // it can be a recipient, so no address contains it
-	Done bool   `json:"-"` // there was a search
+	// Matches has the columns that matched, by record ID. A script gets it with "words=1".
+	Matches map[int64][]string `json:"matches,omitempty"`
 
-	byRecipient int64 // a record whose recipient is the text, or zero
+	Text   string     `json:"-"` // it can be private, so no URL contains it
+	Done   bool       `json:"-"` // there was a search
+	Within url.Values `json:"-"` // the topic, the tenant and the period
 }
 
 // searchForm is the page of a search that has not begun.
 func (s *site) searchForm(r *http.Request) (view, error) {
-	return searchView(searched{messages: messages{Query: scope(r.URL.Query())}}), nil
+	q := r.URL.Query()
+	return searchView(searched{messages: messages{Query: scope(q)}, Within: within(q)}), nil
 }
 
 func searchView(data searched) view {
@@ -30,99 +32,125 @@ func searchView(data searched) view {
 }
 
 // scope returns the parameters of a query that can limit what a user may see.
-func scope(q url.Values) url.Values {
-	limited := url.Values{}
-	for _, name := range []string{"topic", "tenant"} {
-		if value := filterQuery(q).Get(name); value != "" {
-			limited.Set(name, value)
+func scope(q url.Values) url.Values { return only(q, "topic", "tenant") }
+
+// within returns the parameters of a query that narrow a search.
+func within(q url.Values) url.Values { return only(q, "topic", "tenant", "from", "to") }
+
+func only(q url.Values, names ...string) url.Values {
+	q, limited := filterQuery(q), url.Values{}
+	for _, name := range names {
+		if q.Has(name) {
+			limited[name] = q[name]
 		}
 	}
 	return limited
 }
 
-// searchPage searches by the id, a key or the recipient of a message. It is a POST, because a
-// recipient must not become part of an address, which browsers and proxies keep.
+// searchPage searches for a text. It is a POST, because a recipient or a part of a payload must not
+// become part of a URL, which browsers and proxies keep.
 func (h *Handler) searchPage(r *http.Request) (view, error) {
 	if err := h.readForm(r, View); err != nil {
 		return view{}, err
 	}
-	data := searched{Text: strings.TrimSpace(r.PostForm.Get("text")), Done: true}
-	page := searchView(data)
-	found, err := h.findText(r, data.Text, on(View, r.PostForm))
-	if err == nil {
-		data.byRecipient, err = h.withRecipient(r, found.Records, data.Text)
-	}
+	text := strings.TrimSpace(r.PostForm.Get("text"))
+	data, err := h.findText(r, text)
+	status := 0
 	if err != nil {
-		if page.Status, found.Problem, err = h.problem(r, err); err != nil {
+		if status, data.Problem, err = h.problem(r, err); err != nil {
 			return view{}, err
 		}
 	}
-	data.messages = found
-	data.Query = scope(r.PostForm)
-	page.Data = data
+	data.Text, data.Done = text, true
+	data.Query, data.Within = scope(r.PostForm), within(r.PostForm)
+	page := searchView(data)
+	page.Status = status
 	return page, nil
 }
 
-// findText returns the records with a text. It looks at the recipients only if the user may see
-// those of the topic and the tenant, and logs that.
-func (h *Handler) findText(r *http.Request, text string, a Action) (messages, error) {
+// findText returns the records with a text. It looks at private data only if the user may see that
+// of the topic and the tenant, and logs that. Scripts act on what they find, so they get words only
+// if they ask for them.
+func (h *Handler) findText(r *http.Request, text string) (searched, error) {
 	after, err := parseCursor(r.PostForm.Get("after"))
 	if err != nil {
-		return messages{}, err
+		return searched{}, err
 	}
 	if text == "" {
-		return messages{}, refusal{http.StatusBadRequest, "Enter something to search for."}
+		return searched{}, refusal{http.StatusBadRequest, "Enter something to search for."}
 	}
-	recipients := h.mayReveal(r, outbox.Record{Topic: a.Topic, TenantID: a.TenantID})
-	if recipients {
-		h.audit(r, a, "searched", "recipients")
+	words := wantsMore(r, r.PostForm, "words")
+	narrowed := scope(r.PostForm)
+	if words {
+		narrowed = within(r.PostForm)
+	}
+	f, err := parseFilter(narrowed)
+	if err != nil {
+		return searched{}, err
+	}
+	f.Limit = pageSize
+	private := h.mayReveal(r, outbox.Record{Topic: f.Topic, TenantID: f.TenantID})
+	if private && words {
+		h.audit(r, on(View, narrowed), "searched", "recipients,payloads")
+	} else if private {
+		h.audit(r, on(View, narrowed), "searched", "recipients")
 	}
 	found, err := h.options.Plugin.Search(h.db.WithContext(r.Context()), outbox.SearchOptions{
-		Text: text, Recipients: recipients, After: after,
-		Filter: outbox.Filter{Topic: a.Topic, TenantID: a.TenantID, Limit: pageSize},
+		Text: text, Filter: f, After: after, Words: words, Count: words,
+		Recipients: private, Payloads: private && words,
+		Allow: func(record outbox.Record) bool { return h.mayReveal(r, record.Masked()) },
 	})
-	page := newMessages(found)
+	page := searched{messages: newMessages(found)}
 	page.First = after.ID == 0
-	page.Records = slices.DeleteFunc(page.Records, func(record outbox.Record) bool {
-		return !named(record, text) && !h.mayReveal(r, record)
-	})
+	if words {
+		page.Matches = found.Matches
+		page.setTotal(found)
+	}
 	return page, err
 }
 
-// withRecipient returns the id of a found record whose recipient is the text, or zero.
-func (h *Handler) withRecipient(
-	r *http.Request, found []outbox.Record, text string,
-) (int64, error) {
-	var keyed []int64 // a key can also be the recipient
-	for _, record := range found {
-		if !named(record, text) {
-			return record.ID, nil
-		}
-		if h.mayReveal(r, record) {
-			keyed = append(keyed, record.ID)
+// byRecipient returns the id of a found record whose recipient is the text, or zero. No other match
+// may lead to all messages of a person.
+func (s searched) byRecipient() int64 {
+	for _, r := range s.Records {
+		if slices.Contains(s.Matches[r.ID], "recipient") {
+			return r.ID
 		}
 	}
-	if len(keyed) == 0 {
-		return 0, nil
-	}
-	same, err := h.options.Plugin.List(h.db.WithContext(r.Context()), outbox.ListOptions{
-		Filter: outbox.Filter{IDs: keyed, Recipient: text, Limit: 1},
-	})
-	if len(same) == 0 {
-		return 0, err
-	}
-	return same[0].ID, err
+	return 0
 }
 
-// named reports whether a text is an id or a key of a record, in any spelling that Search accepts.
-func named(r outbox.Record, text string) bool {
-	id, _ := strconv.ParseInt(text, 10, 64)
-	hyphens := strings.NewReplacer("-", "")
-	matches := func(key *string) bool { // a routed copy has the key, "#" and a hash
-		return key != nil && (*key == text || strings.HasPrefix(*key, text+"#"))
+// split separates the record that matches only by its own id from the other matches, if there are
+// any. The number is then probably that of an order, and the record has nothing to do with it.
+func (s searched) split() (matches, unrelated []outbox.Record) {
+	i := slices.IndexFunc(s.Records, s.byIDOnly)
+	if i < 0 || len(s.Records) == 1 {
+		return s.Records, nil
 	}
-	return id == r.ID || strings.EqualFold(hyphens.Replace(text), hyphens.Replace(r.MessageID)) ||
-		matches(r.IdempotencyKey) || matches(r.OrderingKey)
+	return slices.Delete(slices.Clone(s.Records), i, i+1), s.Records[i : i+1]
+}
+
+func (s searched) byIDOnly(r outbox.Record) bool {
+	return slices.Equal(s.Matches[r.ID], []string{"id"})
+}
+
+// OnlyID reports whether the text has matched nothing but the id of a record.
+func (s searched) OnlyID() bool { return len(s.Records) == 1 && s.byIDOnly(s.Records[0]) }
+
+// Matching says how many messages match, without an unrelated record.
+func (s searched) Matching() string {
+	_, unrelated := s.split()
+	return s.matching(int64(len(unrelated)))
+}
+
+// Times returns the fields for the period of the search.
+func (s searched) Times() []timeField { return timeFields(s.Within, "from", "to") }
+
+// matchNames name the columns of a match for people.
+var matchNames = map[string]string{
+	"id": "record ID", "message_id": "message ID", "idempotency_key": "idempotency key",
+	"ordering_key": "ordering key", "external_id": "provider ID", "recipient": "recipient",
+	"payload": "payload",
 }
 
 // mayReveal reports whether the user may see the private data of a record.
@@ -130,12 +158,21 @@ func (s *site) mayReveal(r *http.Request, record outbox.Record) bool {
 	return s.options.Reveal != nil && s.options.Reveal(r, record)
 }
 
-// SearchesRecipients reports whether the search field of the page also finds recipients.
-func (l layout) SearchesRecipients() bool {
-	q := scope(l.request.URL.Query())
-	if l.request.Method == http.MethodPost {
-		q = scope(l.request.PostForm)
+// Within returns the parameters of the page that a search from it keeps.
+func (l layout) Within() url.Values {
+	switch data := l.Data.(type) {
+	case searched:
+		return data.Within
+	case messages:
+		return scope(data.Query)
 	}
+	return nil
+}
+
+// SearchesPrivateData reports whether the search field of the page also looks at recipients and
+// payloads.
+func (l layout) SearchesPrivateData() bool {
+	q := l.Within()
 	return l.site.mayReveal(
 		l.request, outbox.Record{Topic: q.Get("topic"), TenantID: q.Get("tenant")},
 	)

@@ -46,6 +46,8 @@ type snapshot struct {
 	// These take longer, and are kept for longer.
 	dead deadStats
 	old  oldRecords
+
+	diagnoses map[string]diagnosis // by topic
 }
 
 // sample is a point of the charts: how long the oldest message of each topic has waited.
@@ -102,7 +104,7 @@ func (s *statistics) expire() {
 	s.last.expire()
 }
 
-func (s *snapshot) expire() { s.at, s.dead.until = time.Time{}, time.Time{} }
+func (s *snapshot) expire() { s.at, s.dead.until, s.diagnoses = time.Time{}, time.Time{}, nil }
 
 // add keeps an answer. It becomes a sample if the last one is old enough.
 func (s *statistics) add(now snapshot) {

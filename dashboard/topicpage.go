@@ -1,10 +1,10 @@
 package dashboard
 
 import (
+	"cmp"
 	"net/http"
+	"net/url"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -17,6 +17,11 @@ type topicView struct {
 	Lanes   []outbox.LaneState  `json:"lanes"` // held ones of the topic
 	Rates   []outbox.TenantRate `json:"rates"` // of its tenants
 	Tenants outbox.TenantShares `json:"tenants"`
+	Period  *period             `json:"period"`
+
+	Last    string     `json:"-"` // name of the period; empty if it has a start and an end
+	Query   url.Values `json:"-"`
+	Problem string     `json:"-"` // what is wrong with the period
 }
 
 // topicPage shows how a topic is doing and who uses it. It contains all tenants, so a right on one
@@ -50,10 +55,108 @@ func (h *Handler) topicPage(r *http.Request) (view, error) {
 			data.Rates = append(data.Rates, rate)
 		}
 	}
+	page := view{Template: "topic", Title: "Topic " + name}
 	if name != "" {
-		data.Tenants, err = h.tenants.of(h.db.WithContext(r.Context()), h.options.Plugin, name)
+		page.Status, err = h.readHistory(r, &data)
 	}
-	return view{Template: "topic", Title: "Topic " + name, Live: true, Data: data}, err
+	page.Live, page.Data = data.Last == recent[0].Name, data // longer periods take longer
+	return page, err
+}
+
+// readHistory adds the period and the tenants to the page of a topic. The status is not zero if the
+// period has a problem that the page shows.
+func (h *Handler) readHistory(r *http.Request, v *topicView) (status int, err error) {
+	db, p := h.db.WithContext(r.Context()), h.options.Plugin
+	v.Tenants, err = h.tenants.of(v.Topic.Topic, func(topic string) (outbox.TenantShares, error) {
+		return p.TopTenants(db, topic)
+	})
+	if err != nil {
+		return 0, err
+	}
+	v.Query = r.URL.Query()
+	if len(only(v.Query, "from", "to")) == 0 {
+		v.Last = cmp.Or(v.Query.Get("last"), recent[0].Name)
+	}
+	read := func(topic string) (*period, error) { return v.readPeriod(db, p, topic) }
+	if v.Last == recent[0].Name {
+		v.Period, err = h.lastHours.of(v.Topic.Topic, read)
+	} else {
+		v.Period, err = read(v.Topic.Topic)
+	}
+	if err != nil {
+		status, v.Problem, err = h.problem(r, err)
+	}
+	return status, err
+}
+
+// recentPeriod is a period that ends now.
+type recentPeriod struct {
+	Name   string
+	length time.Duration
+}
+
+// recent are the periods that the page of a topic offers. The first is the default.
+var recent = []recentPeriod{{"hour", time.Hour}, {"day", day}, {"week", week}}
+
+const (
+	week = 7 * day
+	// maxPeriod is how long attempts are kept.
+	maxPeriod = week + day
+)
+
+// readPeriod reads the period that the query selects.
+func (v *topicView) readPeriod(db *gorm.DB, p outbox.Plugin, topic string) (*period, error) {
+	now, err := p.Now(db)
+	if err != nil {
+		return nil, err
+	}
+	o, err := choosePeriod(v.Last, v.Query, now)
+	if err != nil {
+		return nil, err
+	}
+	o.Topic = topic
+	return readPeriod(db, p, o)
+}
+
+// choosePeriod returns the recent period with a name or, without one, the period of a query.
+func choosePeriod(last string, q url.Values, now time.Time) (o outbox.PeriodOptions, err error) {
+	if last != "" {
+		i := slices.IndexFunc(recent, func(p recentPeriod) bool { return p.Name == last })
+		if i < 0 {
+			return o, refusal{http.StatusBadRequest, "Set last to hour, day or week."}
+		}
+		o.Step = stepFor(recent[i].length, maxBars)
+		o.To = roundUp(now, o.Step)
+		o.From = o.To.Add(-recent[i].length)
+		return o, nil
+	}
+	f, err := parseFilter(only(q, "from", "to"))
+	if err != nil {
+		return o, err
+	}
+	o.From = f.EnqueuedFrom.Truncate(time.Minute)
+	o.To = roundUp(cmp.Or(f.EnqueuedTo, now), time.Minute)
+	if o.From.IsZero() || !o.From.Before(o.To) || o.To.Sub(o.From) > maxPeriod {
+		return o, refusal{
+			http.StatusBadRequest, "Enter a period that begins before it ends, of at most a week.",
+		}
+	}
+	o.Step = stepFor(o.To.Sub(o.From), maxBars)
+	return o, nil
+}
+
+// Recent returns the periods that the page offers.
+func (topicView) Recent() []recentPeriod { return recent }
+
+// Times returns the fields for the period.
+func (v topicView) Times() []timeField {
+	q := v.Query
+	if v.Period != nil {
+		q = v.Period.Messages()
+	}
+	fields := timeFields(q, "from", "to")
+	fields[0].Label, fields[1].Label = "From", "Until"
+	return fields
 }
 
 // Held returns the hold of the topic or of one of its tenants, or nil.
@@ -80,37 +183,4 @@ func (v topicView) Rate(tenant string) float64 {
 // Share returns the part of the newest messages that a tenant has, in percent.
 func (v topicView) Share(t outbox.TenantShare) int64 {
 	return 100 * t.Messages / max(1, v.Tenants.Messages)
-}
-
-// tenantShares keeps who uses the topics that somebody looks at. Counting reads up to 100,000
-// messages, so it happens so rarely that it fills a twentieth of the time.
-type tenantShares struct {
-	mu     sync.Mutex
-	topics map[string]keptShares
-}
-
-type keptShares struct {
-	shares outbox.TenantShares
-	until  time.Time
-}
-
-func (s *tenantShares) of(
-	db *gorm.DB, p outbox.Plugin, topic string,
-) (outbox.TenantShares, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	began := time.Now()
-	if kept := s.topics[topic]; began.Before(kept.until) {
-		return kept.shares, nil
-	}
-	shares, err := p.TopTenants(db, topic)
-	if err != nil {
-		return shares, err
-	}
-	if s.topics == nil {
-		s.topics = map[string]keptShares{}
-	}
-	topic = strings.Clone(topic) // Fiber reuses the memory of a request's strings
-	s.topics[topic] = keptShares{shares, time.Now().Add(fresh + 20*time.Since(began))}
-	return shares, nil
 }

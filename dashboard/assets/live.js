@@ -12,13 +12,22 @@ const zoned = new Intl.DateTimeFormat(undefined, {
   day: 'numeric', month: 'short', year: 'numeric', hour: '2-digit', minute: '2-digit',
   timeZoneName: 'short',
 });
+const minute = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' };
+const formats = { // by the class of a time
+  zoned,
+  minute: new Intl.DateTimeFormat(undefined, minute),
+  day: new Intl.DateTimeFormat(undefined, { weekday: 'short', ...minute }),
+};
+const zone = zoned.formatToParts(new Date()).find((part) => part.type === 'timeZoneName').value;
 
 function localise(root) {
   const today = new Date().toDateString();
+  for (const label of root.querySelectorAll('.zone')) label.textContent = zone;
   for (const time of root.querySelectorAll('time')) {
     const at = new Date(time.dateTime);
-    if (time.matches('.zoned')) {
-      time.textContent = zoned.format(at);
+    const chosen = [...time.classList].map((name) => formats[name]).find(Boolean);
+    if (chosen) {
+      time.textContent = chosen.format(at);
     } else if (Math.abs(at - Date.now()) < 300 * 86400e3) {
       time.textContent = (at.toDateString() === today ? clock : format).format(at);
     }
@@ -29,8 +38,6 @@ function localise(root) {
 // also what the inputs have and take without this script.
 function localiseInputs() {
   const inputs = document.querySelectorAll('input[type=datetime-local]');
-  const zone = zoned.formatToParts(new Date()).find((part) => part.type === 'timeZoneName').value;
-  for (const label of document.querySelectorAll('label .zone')) label.textContent = zone;
   for (const input of inputs) {
     const at = new Date(input.getAttribute('value') + 'Z');
     if (!isNaN(at)) {

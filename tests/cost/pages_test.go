@@ -43,6 +43,8 @@ var pages = []entry{
 	}},
 	{"/lanes", statistics, get("/lanes")},
 	{"/topic", capped(table), get("/topic?topic=email")},
+	{"/topic: a week", capped(table), get("/topic?topic=email&last=week")},
+	{"/failures: of a period", inTime, get("/failures?code=550&ended_from=" + daysAgo(3) + "&ended_to=" + daysAgo(2))},
 	{"/failures", capped(dead), get("/failures")},
 	{"/failures: of a rare cause", scans(dead), get("/failures?type=rare")},
 	{"/workers", inTime, get("/workers")},
@@ -51,6 +53,7 @@ var pages = []entry{
 	{"/operations/{number}", bounded, get("/operations/1")},
 	{"/operations/{number}/stop", bounded, post("/operations/1/stop", "")},
 	{"/messages", bounded, get("/messages")},
+	{"/messages: of a tenant", inTime, get("/messages?tenant=tenant-1")},
 	{"/messages: pending", scans(reminders), get("/messages?status=pending")},
 	{"/messages: processing", scans(backlog), get("/messages?status=processing")},
 	{"/messages: expired", inTime, get("/messages?status=expired")},
@@ -63,6 +66,7 @@ var pages = []entry{
 		return post(fmt.Sprint("/messages/", w.take("sent").ID, "/reveal"), "")(w)
 	}},
 	{"/search", inTime, post("/search", "text=nobody@example.invalid")},
+	{"/search: for a word", inTime, post("/search", "text=48213")},
 	{"/pause: a topic", bounded, form("/pause", "topic=email")},
 	{"/resume: a topic", bounded, form("/resume", "topic=email")},
 	{"/pause: a tenant", scans(backlog), form("/pause", "topic=email&tenant=quiet")},
@@ -81,6 +85,8 @@ var pages = []entry{
 	{"/purge: by message ID", twoPages, bulk("/purge", "sent", messageID)},
 	{"/redact: by recipient", twoPages, bulk("/redact", "sent", recipientOf)},
 }
+
+func daysAgo(n int) string { return time.Now().AddDate(0, 0, -n).UTC().Format(time.RFC3339) }
 
 // everything lets the user do everything.
 var everything = dashboard.Options{

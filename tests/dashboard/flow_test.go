@@ -62,7 +62,7 @@ func TestFilter(t *testing.T) {
 		page.Click("Rejected")
 		require.Equal(page, "email", page.Value("Topic"))
 		table := page.Text("table")
-		require.Equal(page, 2, strings.Count(table, "invoice"), table)
+		require.Equal(page, 2, strings.Count(table, "email invoice"), table)
 
 		colleague := chromium.Open(page)
 		colleague.Visit(page.URL())

@@ -45,13 +45,16 @@ func TestScreenshot(t *testing.T) {
 	page.Resize(1200, 760, chromedp.EmulateScale(2))
 	url := <-urls
 	require.NotEmpty(t, url)
-	for _, picture := range []struct{ path, name string }{
-		{"/", "dashboard"}, {"/topic?topic=webhook", "dashboard-topic"},
-		{"/redrive?topic=webhook&status=pending", "dashboard-retry"},
+	for _, picture := range []struct{ path, name, hide string }{
+		{"/", "dashboard", "#none"},
+		{"/topic?topic=email&last=day", "dashboard-topic", "#topic, #period, #history > section, #history > .foot"},
+		{"/redrive?topic=webhook&status=pending", "dashboard-retry", "#none"},
 	} {
 		page.Visit(url + picture.path)
 		// Inter looks like the fonts of common systems, which a server does not have.
 		browser.Eval[string](page, `document.documentElement.style.fontFamily = "Inter, system-ui"`)
+		browser.Eval[any](page, `document.querySelectorAll("`+picture.hide+`").forEach((e) => e.remove())`)
+		page.Await("document.body.offsetHeight < 1300") // the image has the height of the last layout
 		small := reduce(t, page.Image())
 		require.Less(t, len(small), 150_000, "bytes of %s", picture.name)
 		page.Save(picture.name+".png", small)
@@ -69,21 +72,43 @@ func serveHistory(t *testing.T, r rig.Rig, urls chan<- string, done <-chan struc
 	})
 	require.NoError(t, err)
 	collect(t, db, pages)
+	rig.Exec(t, db, yesterday)
 	openShop(t, db, 31)
+	rig.Exec(t, db, "UPDATE outbox SET tenant_id = 'globex' WHERE failing_since IS NOT NULL")
 	rig.Exec(t, db, "DELETE FROM outbox_minutes") // openShop has made all its attempts in one minute
 	rig.Exec(t, db, attempts)
+	rig.Exec(t, db, yesterdaysAttempts)
 	server := httptest.NewServer(pages)
 	defer server.Close()
 	urls <- server.URL
 	<-done
 }
 
+// yesterday is the mail of the day until an hour ago. The provider was down for two hours, in which
+// a few messages were attempted and the others waited behind the breaker.
+const yesterday = `
+INSERT INTO outbox (tenant_id, topic, type, recipient, payload, message_id, status, attempts, max_attempts, history,
+	created_at, updated_at, due_at, sent_at)
+SELECT (ARRAY['acme', 'acme', 'globex', 'initech', 'globex', 'acme', 'hooli'])[1 + (i + m) % 7], 'email', 'order_confirmation', '', '{}',
+	gen_random_uuid(), 'sent', 1, 16, CASE WHEN down AND i = 1 THEN jsonb '[{"category": "network", "code": "421"}]' END,
+	at, at, at, CASE WHEN down THEN hour - interval '6 hours' ELSE at END
+FROM generate_series(1440, 62, -1) AS m, generate_series(1, CAST(28 + 18 * cos(m / 229.0) AS integer)) AS i,
+	date_trunc('hour', now()) AS hour, LATERAL (SELECT now() - m * interval '1 minute' AS at) AS a,
+	LATERAL (SELECT at >= hour - interval '8 hours' AND at < hour - interval '6 hours' AS down) AS d
+ORDER BY m DESC`
+
+const yesterdaysAttempts = `
+INSERT INTO outbox_minutes (minute, topic, sent, failed)
+SELECT floor(extract(epoch FROM at) / 60), 'email', sum(sent), sum(1 - sent) FROM (
+	SELECT sent_at AS at, 1 AS sent FROM outbox UNION ALL SELECT created_at, 0 FROM outbox WHERE history IS NOT NULL
+) AS attempts WHERE at < now() - interval '61 minutes' GROUP BY 1`
+
 // attempts are those of the last hour: a webhook has failed for seven minutes.
 const attempts = `
 INSERT INTO outbox_minutes (minute, topic, sent, failed)
 SELECT floor(extract(epoch FROM now()) / 60) - m, topic, CASE WHEN topic = 'webhook' AND m < 8 OR topic = 'whatsapp' AND m < 24 THEN 0
 	ELSE share * (10 + 4 * sin(m / 5.0) + 3 * sin(m * 1.7)) END, CASE WHEN topic = 'webhook' AND m < 8 THEN 40 ELSE 0 END
-FROM generate_series(0, 59) AS m, (VALUES ('email', 31), ('orders', 23), ('webhook', 8), ('whatsapp', 12)) AS t (topic, share)`
+FROM generate_series(0, 59) AS m, (VALUES ('email', 4), ('orders', 23), ('webhook', 8), ('whatsapp', 12)) AS t (topic, share)`
 
 // ages are the seconds that the oldest message of a topic has been due, by the minutes that are left
 // of the hour.

@@ -1,0 +1,112 @@
+package dashboard
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+)
+
+// maxBars keeps each bar of a chart wide enough to be clicked.
+const maxBars = 42
+
+// The lengths of bars, and the distances between the labels of a time axis.
+var steps = []time.Duration{
+	time.Minute, 2 * time.Minute, 5 * time.Minute, 10 * time.Minute, 15 * time.Minute,
+	30 * time.Minute, time.Hour, 2 * time.Hour, 4 * time.Hour, 6 * time.Hour, 12 * time.Hour, day,
+	2 * day,
+}
+
+// stepFor returns the shortest step that divides a length into at most so many parts.
+func stepFor(length time.Duration, parts int) time.Duration {
+	i := slices.IndexFunc(steps, func(step time.Duration) bool {
+		return length <= time.Duration(parts)*step
+	})
+	if i < 0 {
+		return steps[len(steps)-1]
+	}
+	return steps[i]
+}
+
+// periodChart has the attempts of a period above its time axis, and the affected messages below it.
+// Each of the two has its own scale.
+type periodChart struct {
+	Bars        []bar
+	Top, Bottom int64 // the ends of the scales
+}
+
+// bar is a bucket in a chart. The paths are for a viewBox of 1 by 100.
+type bar struct {
+	outbox.PeriodBucket
+
+	End                                time.Time
+	SentPath, FailedPath, AffectedPath string
+	NoAttempts, NoMessages             bool       // no data, as opposed to zero
+	Label                              bool       // the axis shows its time
+	Query                              url.Values // of its own page; nil if it is the only bar
+}
+
+// Chart draws the period.
+func (p *period) Chart() periodChart {
+	var c periodChart
+	for _, b := range p.Buckets {
+		c.Top, c.Bottom = max(c.Top, b.Sent+b.Failed), max(c.Bottom, b.Affected)
+	}
+	c.Top, c.Bottom = roundScale(c.Top), roundScale(c.Bottom)
+	labels := stepFor(p.To.Sub(p.From), 8)
+	for i, bucket := range p.Buckets {
+		b := bar{PeriodBucket: bucket, End: bucket.Start.Add(p.Step)}
+		if b.End.After(p.To) {
+			b.End = p.To
+		}
+		sent := height(b.Sent, c.Top)
+		b.SentPath = column(100, -sent)
+		b.FailedPath = column(100-sent, -height(b.Failed, c.Top))
+		b.AffectedPath = column(0, height(b.Affected, c.Bottom))
+		b.NoAttempts = p.CountedSince.IsZero() || !b.End.After(p.CountedSince)
+		b.NoMessages = b.Affected == 0 && b.Start.Before(p.Since)
+		// A label is to the right of its time, and needs room there.
+		b.Label = b.Start.Sub(b.Start.Truncate(labels)) < p.Step && 10*i < 9*len(p.Buckets)
+		if len(p.Buckets) > 1 {
+			b.Query = url.Values{"topic": {p.Topic}, "from": {iso(b.Start)}, "to": {iso(b.End)}}
+		}
+		c.Bars = append(c.Bars, b)
+	}
+	return c
+}
+
+// Half returns the middle of the scale of attempts.
+func (c periodChart) Half() int64 { return c.Top / 2 }
+
+// Days reports whether the period is so long that its times need their day.
+func (p *period) Days() bool { return p.To.Sub(p.From) > day }
+
+// roundScale returns a round, even number that is at least n.
+func roundScale(n int64) int64 {
+	for power := int64(1); ; power *= 10 {
+		for _, factor := range []int64{2, 4, 6, 8, 10} {
+			if factor*power >= n {
+				return factor * power
+			}
+		}
+	}
+}
+
+// height returns the height of a count in percent of the scale. A few failed probes stay visible
+// beside thousands of messages.
+func height(n, scale int64) float64 {
+	if n == 0 {
+		return 0
+	}
+	return max(2, 100*float64(n)/float64(scale))
+}
+
+// column returns the path of a rectangle of the full width, or "" if it has no height.
+func column(y, height float64) string {
+	if height == 0 {
+		return ""
+	}
+	return fmt.Sprintf("M0 %.1fv%.1fh1V%.1fz", y, height, y)
+}

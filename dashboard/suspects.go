@@ -1,0 +1,139 @@
+package dashboard
+
+import (
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
+	"gorm.io/gorm"
+)
+
+// suspect is a tenant that has most of the messages with a cause.
+type suspect struct {
+	Topic    string `json:"topic"`
+	Type     string `json:"type,omitempty"`
+	Category string `json:"category"`
+	Code     string `json:"code"`
+	Dead     bool   `json:"dead"` // the messages do not wait for a retry
+	TenantID string `json:"tenant_id"`
+	Count    int64  `json:"count"`
+}
+
+// suspectOf returns the suspect of a cause. Its Count is zero if there is none.
+func suspectOf(c health.Cause, dead bool) suspect {
+	share := c.Tenants.Suspect()
+	return suspect{c.Topic, c.Type, c.Category, c.Code, dead, share.Name, share.Count}
+}
+
+// Cause returns the category and the code.
+func (s suspect) Cause() string { return errorName(s.Category, s.Code) }
+
+// blame is the input of the template "blame".
+type blame struct {
+	Topic, TenantID string
+	Count           int64
+	Page            layout
+}
+
+// Blame returns the input for naming the tenant that has n messages of a topic's cause.
+func (l layout) Blame(topic, tenant string, n int64) blame { return blame{topic, tenant, n, l} }
+
+// bounces describes bounced messages by the latest of them.
+type bounces struct {
+	Topic  string `json:"topic,omitempty"`
+	Count  int64  `json:"count"`
+	Capped bool   `json:"capped"` // there may be more
+
+	Latest      int64  `json:"latest"` // number of messages that the fields below are about
+	Code        string `json:"code"`   // the most frequent
+	CodeCount   int64  `json:"code_count"`
+	TenantID    string `json:"tenant_id"` // the most frequent
+	TenantCount int64  `json:"tenant_count"`
+}
+
+// latestBounces is the number of bounces that show the main code and tenant.
+const latestBounces = 100
+
+// readBounces reads the bounces among the messages of a filter. Only with count does it go on
+// counting behind the latest ones.
+func readBounces(db *gorm.DB, p outbox.Plugin, f outbox.Filter, count bool) (bounces, error) {
+	f.Report, f.Limit = outbox.ReportBounced, latestBounces
+	found, err := p.Search(db, outbox.SearchOptions{Filter: f, Count: count})
+	b := bounces{
+		Topic: f.Topic, Count: found.Total, Capped: found.TotalCapped,
+		Latest: int64(len(found.Records)),
+	}
+	codes, tenants := health.Tally{}, health.Tally{}
+	for _, r := range found.Records {
+		codes[text(r.ReportCode)]++
+		tenants[r.TenantID]++
+	}
+	if b.Latest > 0 {
+		code, tenant := codes.Sorted()[0], tenants.Sorted()[0]
+		b.Code, b.CodeCount = code.Name, code.Count
+		b.TenantID, b.TenantCount = tenant.Name, tenant.Count
+	}
+	return b, err
+}
+
+// Suspected reports whether the most frequent tenant has most of the bounces.
+func (b bounces) Suspected() bool { return b.TenantID != "" && 2*b.TenantCount > b.Latest }
+
+// diagnosis says who is behind the problems of a topic.
+type diagnosis struct {
+	suspect suspect
+	bounces bounces
+
+	symptoms symptoms
+	failing  int64     // the number of failing messages at the time
+	until    time.Time // when it is made again
+}
+
+// symptoms are the problems of a topic that a tenant can cause.
+type symptoms struct{ failing, rejecting, bouncing bool }
+
+// keepDiagnosis is how long a diagnosis is shown. It reads messages that the statistics have just
+// read, so making it for every refresh would double the load during an outage.
+const keepDiagnosis = time.Minute
+
+// diagnose finds the tenants behind the problems of the topics. An error costs only this hint.
+func (h *Handler) diagnose(db *gorm.DB, now *snapshot) error {
+	last := now.diagnoses
+	now.diagnoses = map[string]diagnosis{}
+	for _, stats := range now.topics {
+		t := topic{TopicStats: stats, Outage: now.outages[stats.Topic]}
+		s := symptoms{t.Fails(), t.Rejecting && !t.Outage, t.Bouncing()}
+		if s == (symptoms{}) {
+			continue
+		}
+		d := last[t.Topic]
+		changed := 10*max(t.Failing-d.failing, d.failing-t.Failing) > d.failing
+		if d.symptoms != s || changed || time.Now().After(d.until) {
+			d = diagnosis{symptoms: s, failing: t.Failing, until: time.Now().Add(keepDiagnosis)}
+			d.read(db, h.options.Plugin, t.Topic, now.lanes)
+		}
+		now.diagnoses[t.Topic] = d
+	}
+	return nil
+}
+
+func (d *diagnosis) read(db *gorm.DB, p outbox.Plugin, topic string, lanes []outbox.LaneState) {
+	if d.symptoms.failing || d.symptoms.rejecting {
+		if cause, err := health.MainCause(db, p, topic, d.symptoms.rejecting, lanes); err == nil {
+			d.suspect = suspectOf(cause, d.symptoms.rejecting)
+		}
+	}
+	if d.symptoms.bouncing {
+		f := outbox.Filter{Topic: topic, EnqueuedFrom: time.Now().Add(-time.Hour)}
+		d.bounces, _ = readBounces(db, p, f, false)
+	}
+}
+
+// about returns the diagnosis with the topic's current counts, which may be newer.
+func (d diagnosis) about(t outbox.TopicStats) (suspect, bounces) {
+	if !d.suspect.Dead {
+		d.suspect.Count = min(d.suspect.Count, t.Failing)
+	}
+	d.bounces.Topic, d.bounces.Count, d.bounces.Capped = t.Topic, t.RecentBounced, t.RecentCapped
+	return d.suspect, d.bounces
+}
