@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -35,6 +36,15 @@ func searchJSON(t *testing.T, h http.Handler, form url.Values) map[string]any {
 	w := request(h, http.MethodPost, "/search", form, "Accept", "application/json")
 	require.Equal(t, http.StatusOK, w.Code, w.Body)
 	return decode(t, w)
+}
+
+// withoutHurry runs a test on a clock that stands still, so that no count runs out of time.
+func withoutHurry(t *testing.T, test func(t *testing.T)) {
+	now := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(now))
+		test(t)
+	})
 }
 
 func redacted(t *testing.T, db *gorm.DB) (ids []int64) {
@@ -110,7 +120,9 @@ func TestASearchSaysWhatMatched(t *testing.T) {
 	require.Contains(t, pageText(search(t, h, "2")), "Only the record’s own ID matches")
 }
 
-func TestASearchCanBeNarrowed(t *testing.T) {
+func TestASearchCanBeNarrowed(t *testing.T) { withoutHurry(t, testNarrowedSearch) }
+
+func testNarrowedSearch(t *testing.T) {
 	h, db := open(t, Options{})
 	enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "acme", OrderingKey: "order:77"})
 	backdate(t, db, 2*day)
@@ -193,7 +205,9 @@ func TestWithoutRevealASearchSkipsPrivateData(t *testing.T) {
 	require.Empty(t, log.String())
 }
 
-func TestAListShowsKeysAndCounts(t *testing.T) {
+func TestAListShowsKeysAndCounts(t *testing.T) { withoutHurry(t, testKeysAndCounts) }
+
+func testKeysAndCounts(t *testing.T) {
 	h, db := open(t, Options{})
 	enqueue(t, db, 1100, outbox.Message{Topic: "sms", OrderingKey: "customer:7"})
 	enqueue(t, db, 1, outbox.Message{Topic: "email", IdempotencyKey: "order:1"})
