@@ -59,7 +59,8 @@ func (s *Store) withResent(db *gorm.DB, f Filter, ids []int64) ([]int64, error) 
 	earlier := copied
 	if f.IdempotencyKey != "" && f.Recipient == "" {
 		earlier = anyRecord
-		if f.Topic != "" { // the caller may be confined to it, and keys are shared between topics
+		// The caller may be confined to this topic, and keys are shared between topics.
+		if f.Topic != "" {
 			earlier = condition{"topic = ?", []any{f.Topic}}
 		}
 	}
@@ -87,7 +88,8 @@ const keysAtOnce = 50
 // withRouted returns ids, in order, with the records of the same tenant that a route has made of
 // the same messages. Only a message with an idempotency key leaves a trace of its copies.
 func (s *Store) withRouted(db *gorm.DB, f Filter, ids []int64) ([]int64, error) {
-	ids, err := s.withResent(db, f, ids) // only the original has the key
+	// A copy from SendAgain has no idempotency key, so add the originals first.
+	ids, err := s.withResent(db, f, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +134,8 @@ func (s *Store) originalKeys(db *gorm.DB, ids []int64) (map[string][]string, err
 	return keys, nil
 }
 
-// among returns a column of those records that have one of the IDs and match the terms.
+// among returns the values of an integer column for the records that have one of the IDs and match
+// the terms.
 func (s *Store) among(
 	db *gorm.DB, ids []int64, column string, terms ...condition,
 ) ([]int64, error) {

@@ -11,27 +11,28 @@ import (
 
 // FailureGroup counts dead records with the same cause.
 type FailureGroup struct {
-	Topic    string    // their topic
-	Type     string    // their type, or empty
+	Topic    string    // the topic of the group's records
+	Type     string    // the message type of the group's records, or empty
 	Category string    // category of the last failed attempt
 	Code     string    // code of the last failed attempt, or empty
 	Count    int64     // number of records
-	First    time.Time // when the first of them died
-	Last     time.Time // when the last of them died
+	First    time.Time // when the group's first record died; from Failing, when it was first due
+	Last     time.Time // when the group's last record died; from Failing, when it was first due
 	SampleID int64     // the ID of one of the newest records
-	Capped   bool      // the count stopped at the limit
+	Capped   bool      // counting stopped at the limit, so Count may be too low
 }
 
 // TenantFailures is a FailureGroup of one tenant.
 type TenantFailures struct {
 	FailureGroup
 
-	TenantID string // as its column returns it; empty unless records are grouped by tenant
+	TenantID string // the tenant, as the database spells it; empty unless grouped by tenant
 }
 
 // Failures groups the selected records, which must all be dead, by their cause and optionally by
-// their tenant. It returns the largest group first. It counts the records that died last, at most
-// limit. Zero means CountLimit.
+// their tenant. It returns the largest group first. It counts at most limit records, starting with
+// those that died last. On MySQL, records that block their ordering key may be counted first. A
+// limit of zero means CountLimit.
 func (s *Store) Failures(
 	db *gorm.DB, f Filter, limit int, byTenant bool,
 ) ([]TenantFailures, error) {
@@ -53,12 +54,13 @@ func (s *Store) Failures(
 	return found.sorted(left == 0), err
 }
 
-// tenantIf returns the further column of a query for group.
+// tenantIf returns the SQL that adds the tenant to a list of columns, or "" unless byTenant is set.
 func (s *Store) tenantIf(byTenant bool) string {
 	return when(byTenant, ", "+s.tenantText()+" AS tenant", "")
 }
 
-// group adds the records of a query to some causes, and returns their number.
+// group counts the records of a query by the cause of their failure, and adds these counts to
+// found. It returns the number of records.
 func (s *Store) group(db, records *gorm.DB, byTenant bool, found causes) (n int64, err error) {
 	statement := when(byTenant, groupByCauseAndTenant, groupByCause)
 	err = statement.query(s, db, subquery{records}, func(rows *sql.Rows) error {
@@ -96,7 +98,7 @@ SELECT topic, type, coalesce(last_error_category, ''), coalesce(last_error_code,
 FROM dead GROUP BY 1, 2, 3, 4, 9`,
 })
 
-// causes are groups of records by the fields of their cause and by their tenant.
+// causes collects counts of records, grouped by the cause of their failure and by their tenant.
 type causes map[TenantFailures]*TenantFailures
 
 func (all causes) add(g TenantFailures) {
@@ -110,7 +112,7 @@ func (all causes) add(g TenantFailures) {
 	}
 }
 
-// sorted returns the largest group first.
+// sorted returns the groups, largest first, and sets their Capped field to capped.
 func (all causes) sorted(capped bool) (groups []TenantFailures) {
 	for _, g := range all {
 		g.Capped = capped

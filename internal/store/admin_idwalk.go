@@ -9,7 +9,7 @@ import (
 const (
 	// searchFirst is the number of IDs that the first step of a search covers.
 	searchFirst = 25_000
-	// searchStep is how long a step should take.
+	// searchStep is how long a search should take to read one range of IDs.
 	searchStep = 100 * time.Millisecond
 )
 
@@ -57,7 +57,8 @@ func (s *Store) idLimits(db *gorm.DB, f Filter) (from, to int64, err error) {
 	return from, to, err
 }
 
-// each calls read with the condition for each range, until it has read enough.
+// each calls read with the condition for each range of IDs, newest first, until read reports that
+// it has enough.
 func (w *idWalk) each(read func(ids condition) (enough bool, err error)) (err error) {
 	for enough := false; err == nil && !enough && w.high > w.low; {
 		began := time.Now()
@@ -68,7 +69,8 @@ func (w *idWalk) each(read func(ids condition) (enough bool, err error)) (err er
 	return err
 }
 
-// nextSpan returns how many IDs the next range covers after one that took so long.
+// nextSpan returns how many IDs the next step of a search covers, given how many the previous step
+// covered and how long it took.
 func nextSpan(span int64, took time.Duration) int64 {
 	switch {
 	case took < searchStep/10:
@@ -82,7 +84,8 @@ func nextSpan(span int64, took time.Duration) int64 {
 	}
 }
 
-// reached describes how far a walk has come.
+// reached returns the ID at which a walk has stopped and when that record was enqueued, or the zero
+// value if the walk is complete.
 func (s *Store) reached(db *gorm.DB, w idWalk) (Found, error) {
 	if w.high <= w.low {
 		return Found{}, nil

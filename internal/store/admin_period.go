@@ -12,21 +12,24 @@ import (
 
 // Period says what happened in a period. The root package describes its fields.
 type Period struct {
-	Buckets      []Bucket  // one for each step
-	CountedSince time.Time // the oldest stored minute
-	Since        time.Time // older records were not read; zero: all were
+	Buckets      []Bucket  // the counts for each interval of the period, in order
+	CountedSince time.Time // the oldest minute for which counts of attempts are stored
+	// Since is the time of enqueue at which reading stopped, so older records are not counted. It
+	// is zero if all records were read.
+	Since time.Time
 
-	Sent, Late, Waiting, Dead, Bounced, Suppressed int64 // records enqueued in the period
+	// These count the records that were enqueued in the period, by what became of them.
+	Sent, Late, Waiting, Dead, Bounced, Suppressed int64
 
-	Causes []TenantFailures // of the affected records
+	Causes []TenantFailures // the late, overdue, dead and bounced records, grouped by cause
 }
 
-// Bucket has the counts of one step of a period.
+// Bucket has the counts for one of the equal intervals into which a period is divided.
 type Bucket struct {
-	Start    time.Time // a whole minute
+	Start    time.Time // when the interval begins, which is a whole minute
 	Sent     int64     // attempts that succeeded
 	Failed   int64     // attempts that failed
-	Affected int64     // records enqueued in the step that are late, overdue, dead or bounced
+	Affected int64     // records enqueued in the interval that are late, overdue, dead or bounced
 }
 
 // lateAfter is how long after its due time a record is late.
@@ -93,8 +96,8 @@ func (s *Store) countMinutes(db *gorm.DB, topic string, p *periodCount) error {
 	return err
 }
 
-// countPeriod adds the records of the period, newest first. The counts by minute have no tenant,
-// so for a tenant it also reads the attempts from the records, including older ones.
+// countPeriod adds the records of the period, newest first. The table of attempts per minute has no
+// tenant, so for a tenant it also reads the attempts from the records, including older ones.
 func (s *Store) countPeriod(db *gorm.DB, f Filter, p *periodCount, deadline time.Time) error {
 	w, err := s.newestIDs(db, f, 0)
 	if err != nil {
@@ -122,7 +125,7 @@ func (s *Store) countPeriod(db *gorm.DB, f Filter, p *periodCount, deadline time
 	return err
 }
 
-// countOutcomes adds the records that some terms select.
+// countOutcomes adds the records that the terms select to the counts in p, by what became of them.
 func (s *Store) countOutcomes(db *gorm.DB, terms []condition, p *periodCount) error {
 	return groupByOutcome.query(s, db, periodRecords{
 		Records: s.where(db, terms).Select(s.tenantText() + " AS tenant, " + outcomeColumns),
@@ -131,7 +134,7 @@ func (s *Store) countOutcomes(db *gorm.DB, terms []condition, p *periodCount) er
 	}, p.add)
 }
 
-// add adds a row of groupByOutcome.
+// add scans one row of the statement groupByOutcome, and adds it to the period's counts.
 func (p *periodCount) add(rows *sql.Rows) error {
 	var g TenantFailures
 	var minute int64
@@ -190,7 +193,8 @@ func (s *Store) countHistories(db *gorm.DB, f Filter, ids condition, p *periodCo
 			Status policy.Status `json:"status"`
 		}
 		err := rows.Scan(&text)
-		_ = json.Unmarshal(bytesOf(text), &history) // a row from SQL can have any JSON there
+		// Plain SQL may have stored any JSON as the history.
+		_ = json.Unmarshal(bytesOf(text), &history)
 		for _, a := range history {
 			if a.Status != policy.StatusSent && !a.At.Before(p.from) && a.At.Before(p.to) {
 				p.bucket(a.At).Failed++

@@ -21,16 +21,16 @@ var selectOldestMinute = define[none]("selectOldestMinute", texts{
 })
 
 type periodRecords struct {
-	Records    any   // a query with outcomeColumns and the tenant
+	Records    any   // a subquery for the records to group, with outcomeColumns and the tenant
 	Overdue    any   // records that were due before this time are late
-	From, Step int64 // as in periodMinutes
+	From, Step int64 // the start in minutes since 1970, and the minutes in a bucket
 }
 
 const outcomeColumns = "id, topic, type, status, attempts, history, created_at, due_at, sent_at, " +
 	"last_error_category, last_error_code, report_status, report_code"
 
 // groupByOutcome groups records by their bucket, their outcome and its cause, and returns the
-// columns that periodCount.add reads. The five minutes are lateAfter.
+// columns that periodCount.add reads. The five minutes in its SQL must equal lateAfter.
 var groupByOutcome = define[periodRecords]("groupByOutcome", texts{
 	postgres: outcomeGroups(
 		`sent_at > due_at + interval '5 minutes'`,
@@ -52,10 +52,10 @@ var groupByOutcome = define[periodRecords]("groupByOutcome", texts{
 	),
 })
 
-// outcomeGroups completes groupByOutcome. minute is that of created_at. The category and the code
-// are from the oldest entry of the history, because a success clears the last error.
-//
-// Only affected records keep their tenant, so that the others form few groups.
+// outcomeGroups returns the text of groupByOutcome, given an engine's SQL expressions. minute is
+// the minute of created_at. The category and the code are from the oldest entry of the history,
+// because a success clears the last error. Only late, overdue, dead, expired and bounced records
+// keep their tenant, so that the other records form few groups.
 func outcomeGroups(sentLate, minute, firstCategory, firstCode string) string {
 	return `
 WITH r AS (@records), judged AS (

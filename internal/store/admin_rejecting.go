@@ -11,11 +11,12 @@ import (
 const (
 	manyDefects    = 10 // rejections of a template or a payload, which no recipient can cause
 	manyRejections = 20 // rejections of any kind, if fewer messages were sent than rejected
-	manyExpired    = 10 // expired messages, unless sentPerExpired were sent for each of them
+	manyExpired    = 10 // this many expired messages, unless sentPerExpired were sent for each
 	sentPerExpired = 20
 )
 
-// lossesAmong is how many of the newest records that ended unsent markRejecting reads.
+// lossesAmong is how many of the newest rejected, failed or expired records are read to decide
+// whether a topic is rejecting messages.
 const lossesAmong = 10_000
 
 // recentResults counts what became of a topic's messages within recentWindow.

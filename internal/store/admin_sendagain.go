@@ -55,7 +55,7 @@ func (s *Store) SendAgain(
 // copy enqueues a copy of each selected record in tx, and returns their number. renew completes
 // each copy.
 //
-// It first sets copy_id to 0, which locks the originals, so that concurrent calls make only one
+// copy first sets copy_id to 0, which locks the originals, so that concurrent calls make only one
 // copy. The real IDs replace the zeros before the commit.
 func (s *Store) copy(
 	tx *gorm.DB, terms []condition, renew func(r *Row) error,

@@ -8,9 +8,9 @@ import "strconv"
 
 type countParams struct {
 	Topic     string
-	TypeLanes string  // the topic in the rows of the lanes of its types
-	Limit     int     // of the records to read
-	Direction literal // ASC or DESC
+	TypeLanes string  // the topic plus typeMark, under which its paused types are stored
+	Limit     int     // the maximum number of records to read
+	Direction literal // the order in which records are read: ASC or DESC
 }
 
 // countUnordered counts a topic's unfinished records without ordering keys, and returns the fields
@@ -22,14 +22,15 @@ WITH due AS (`+countedColumns+`
 	FROM {table} WHERE topic = @topic AND `+unordered+` AND due_at > {now} ORDER BY due_at, id LIMIT @limit
 ), walked AS (SELECT * FROM due UNION ALL SELECT * FROM later)`+waitsAlone))
 
-// countByTenant is like countUnordered, but reads the index by tenant, with one limit for all.
+// countByTenant counts a topic's unfinished records without ordering keys, using the index by
+// tenant. One limit covers both the due records and the later ones.
 var countByTenant = define[countParams]("countByTenant", counting(`
 WITH walked AS (`+countedColumns+`
 	FROM {table} WHERE topic = @topic AND `+unordered+` ORDER BY {tenant} @direction, due_at @direction, id @direction LIMIT @limit
 )`+waitsAlone))
 
-// countByKey counts the records that an ordered claim walks over, from the first key on. It returns
-// the fields of a tally.
+// countByKey counts a topic's records with ordering keys that are unfinished or block their key,
+// starting at the first key. It returns the fields of a tally.
 var countByKey = define[countParams]("countByKey", texts{
 	postgres: counting(orderedRecords + waitsInOrder(`w`, namedWindow)).postgres,
 	sqlite:   counting(orderedRecords + waitsInOrder(`w`, namedWindow)).sqlite,
@@ -84,7 +85,8 @@ var countedColumns = `
 var isSuspended = define[countParams]("isSuspended", texts{standard: inHeldLane(`= 'rate_limited'`)})
 
 // inHeldLane returns the condition that the tenant or the type of a record is paused, or that its
-// tenant is held for a reason that passes a comparison. It agrees with [Lane.Held].
+// tenant is held for a matching reason. reason is the end of an SQL comparison, such as "=
+// 'rate_limited'". It agrees with [Lane.Held].
 func inHeldLane(reason string) string {
 	overdue := strconv.FormatInt(-probeLimit.Microseconds(), 10)
 	return `{tenant text} IN (SELECT l.tenant_id FROM {lanes} AS l WHERE l.topic = @topic AND l.tenant_id <> ''
@@ -92,14 +94,16 @@ func inHeldLane(reason string) string {
 		OR type IN (SELECT l.tenant_id FROM {lanes} AS l WHERE l.topic = @type_lanes AND l.paused_until > {now})`
 }
 
-// waitsAlone defines counted for records without ordering keys, which wait for no other record.
+// waitsAlone is the SQL that defines the table "counted" for records without ordering keys, which
+// wait for no other record.
 const waitsAlone = `, counted AS (
 	SELECT past, held, pending, retry_deferred, leased, 0 AS dead,
 		CASE WHEN pending = 1 AND past = 1 AND held = 0 THEN due_at END AS due_at
 	FROM walked
 )`
 
-// The beginning of countByKey, which defines the table walked.
+// These texts are the beginning of countByKey. They define the table "walked", which has the
+// records to count.
 var (
 	orderedColumns = `
 WITH walked AS (` + countedColumns + `,
@@ -114,15 +118,16 @@ WITH walked AS (` + countedColumns + `,
 )
 
 const (
-	// keyWindow is a record and the earlier ones of its key.
+	// keyWindow is the SQL window that contains a record and the earlier ones of its ordering key.
 	keyWindow   = `(PARTITION BY ordering_key ORDER BY id ROWS UNBOUNDED PRECEDING)`
 	namedWindow = ` WINDOW w AS ` + keyWindow
 )
 
-// waitsInOrder defines counted for records with ordering keys, given their window and its
-// declaration. A record waits for the earlier ones of its key. It has been due no longer than the
-// first of them, or it would seem late whenever that one is retried. With max instead of sum and
-// first_value, MySQL's time would grow with the square of a key's backlog.
+// waitsInOrder returns the SQL that defines the table "counted" for records with ordering keys,
+// given their window and its declaration. A record waits for the earlier ones of its key. It has
+// been due no longer than the first of them, or it would seem late whenever that one is retried.
+// With max instead of sum and first_value, MySQL's time would grow with the square of a key's
+// backlog.
 func waitsInOrder(window, declaration string) string {
 	return ` LIMIT @limit
 ), queued AS (
@@ -137,9 +142,9 @@ func waitsInOrder(window, declaration string) string {
 }
 
 type recentParams struct {
-	From  int64 // the first ID
+	From  int64 // the lowest ID to count
 	Limit constant
-	Since any // a time, in the form that dialect.param returns
+	Since any // records sent after this time are counted as sent
 }
 
 // countNewest counts the newest records by topic. It returns the topic, the number of records, and

@@ -48,7 +48,8 @@ func (s *Store) eachBehind(
 			return read(db, append(part, terms...))
 		})
 	case f.Unfinished():
-		// The backlog has no steps. Interrupting a statement would end the caller's transaction.
+		// Unfinished records are not read in steps, so only the context can enforce the deadline.
+		// That is not done in the caller's transaction, which an interrupted statement would end.
 		if !dbconn.InTransaction(db.Statement.ConnPool) {
 			ctx, cancel := context.WithDeadline(db.Statement.Context, deadline)
 			defer cancel()

@@ -12,21 +12,22 @@ import (
 // boundaries, case and JSON escapes, so the conditions select records that only may match.
 type Words struct {
 	Parts    []string // each match contains these strings in order; lower-case ASCII
-	Keys     bool     // in the idempotency key or the ordering key; or it is the external ID
-	Payloads bool     // in the payload
+	Keys     bool     // also search idempotency keys, ordering keys and external IDs
+	Payloads bool     // also search payloads
 }
 
 const (
-	// wordsFirst is the number of IDs in the first step of a search for words. It is small
-	// because that step is always completed, even if every record has to be examined.
+	// wordsFirst is the number of IDs in the first step of a search for text in keys or payloads.
+	// It is small because that step is always completed, even if every record has to be examined.
 	wordsFirst = 2500
-	// wordsChunk is the number of records that are in memory at once.
+	// wordsChunk is the number of records that a search for text has in memory at once.
 	wordsChunk = 250
 )
 
 // SearchWords passes the records that may match a search to take, newest first, as the GORM model
-// R. take returns the ID of the last one, or zero if it has enough. A record has its recipient and
-// its payload only if the search looks at them. A before of zero begins with the newest record.
+// R. take returns the ID of the last record that it was given, or zero if it has enough. A record
+// has its recipient and its payload only if the search looks at them. A before of zero begins with
+// the newest record.
 //
 // After the deadline, it reports the end of the last step that it has completed. That position is
 // never the ID of an examined record, which would reveal something about its private data.

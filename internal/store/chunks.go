@@ -17,7 +17,7 @@ const (
 	maxRest      = 200 * time.Millisecond
 )
 
-// restAfter returns the pause after a write that took so long.
+// restAfter returns how long to pause after a write, given how long the write took.
 func restAfter(took time.Duration) time.Duration { return min(3*took, maxRest) }
 
 // firstOf returns the first n ids, or all if there are fewer.
@@ -40,16 +40,17 @@ func without(ids, sorted []int64) []int64 {
 type chunkKind int
 
 const (
-	readChunks    chunkKind = iota // change nothing
-	writeChunks                    // change records
-	countedChunks                  // change records, and the caller reports how many
+	readChunks    chunkKind = iota // the chunks only read
+	writeChunks                    // the chunks change records
+	countedChunks                  // the chunks change records, and the caller reports how many
 )
 
 // StopGrace is how long a write whose result is reported may continue after its context is done. An
 // interrupted write may or may not take effect.
 const StopGrace = 5 * time.Second
 
-// ErrUncounted means that a counted chunk failed or ran out of time after its context was done.
+// ErrUncounted means that a chunk of a bulk call failed or ran out of time after the call's context
+// was done, so the reported number of changed records may be too low.
 var ErrUncounted = errors.New("the result of the last chunk is unknown")
 
 // inChunks repeats a step until nothing is left, or until the handle's context ends. The engine may

@@ -32,7 +32,8 @@ WHERE id IN (SELECT id FROM near ORDER BY tenant, due_at, id LIMIT @limit)
 RETURNING ` + sqliteClaimed,
 })
 
-// claimSharesOfPartitions is claimShares for a partitioned table; see Store.isPartitioned.
+// claimSharesOfPartitions is the fair claim for a partitioned table. It leaves out the term
+// postgresInFairIndex, whose estimated cost would grow with each partition.
 var claimSharesOfPartitions = define[claimParams]("claimSharesOfPartitions", texts{
 	postgres: postgresClaimShares(""),
 })
@@ -152,7 +153,7 @@ WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= {now}
 
 type tenantsParams struct {
 	Topic    string
-	Operator literal // >= or >
+	Operator literal // how tenants are compared with After: >= or >
 	After    string
 	Limit    constant
 }

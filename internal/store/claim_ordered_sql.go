@@ -18,9 +18,9 @@ var claimSomeKeys = define[claimParams]("claimSomeKeys", texts{
 // returns one more column, in which one row has the key after which the next claim continues.
 //
 // The walk finds the first record h of each key. If that is free, due has it and the due records
-// behind it. The walk locks the first record before the others, so if two claims meet at a key, one
-// of them gets it. The claim takes a key only if it has locked all records of due, because a record
-// that is locked or has just changed may be part of another run.
+// that follow it. The walk locks the first record before the others, so if two claims meet at a
+// key, one of them gets it. The claim takes a key only if it has locked all records of due, because
+// a record that is locked or has just changed may be part of another run.
 //
 // Comparing (ordering_key, id) as a row keeps the planner from choosing the primary key. The second
 // limit of the locked records changes no result, but keeps the estimate below that at which the
@@ -114,15 +114,16 @@ RETURNING ` + sqliteClaimed
 }
 
 // skipBlockedKeys returns the key after which a walk continues if a claim has found nothing in 1000
-// keys, or an empty string at the end of the index. It skips the keys whose first record is not due
-// or whose tenant is held. It reads at most 20,000 records, so that other topics wait little.
+// ordering keys, or an empty string at the end of the index. It skips the keys whose first record
+// is not due or whose tenant is held. It reads at most 20,000 records, so that other topics wait
+// little.
 var skipBlockedKeys = define[claimParams]("skipBlockedKeys", texts{
 	postgres: lastBlockedKey,
 	sqlite:   lastBlockedKey,
 })
 
 // lastBlockedKey is the text of skipBlockedKeys. With fewer than 1000 keys, the first condition of
-// near is false, so PostgreSQL does not run that part at all.
+// the subquery "near" is false, so PostgreSQL does not run that part at all.
 const lastBlockedKey = `
 WITH RECURSIVE keys(key, n) AS (
 	SELECT CAST(@after AS text), 0
@@ -163,11 +164,12 @@ SELECT open_key, id FROM {table} FORCE INDEX ({index _order})
 WHERE topic = @topic AND open_key @operator @after AND open_key IN @keys ORDER BY open_key, id LIMIT @size`,
 	})
 
-	// selectFreeHeads is given the first record of some keys, and returns the IDs of those that can
-	// be claimed.
+	// selectFreeHeads takes the ID of the first record of each of several ordering keys, and
+	// returns the IDs of the records that can be claimed.
 	selectFreeHeads = define[claimParams]("selectFreeHeads", texts{mysql: mysqlFreeHeads})
 
-	// lockFreeHeads is like selectFreeHeads, but locks the records and skips locked ones.
+	// lockFreeHeads locks the first record of each of several ordering keys if it can be claimed,
+	// and returns the IDs. It skips records that are already locked.
 	lockFreeHeads = define[claimParams]("lockFreeHeads", texts{mysql: mysqlFreeHeads + ` @locking`})
 
 	// confirmHeads returns the IDs of the given records that are still the first of their keys.
@@ -207,7 +209,7 @@ WHERE id IN @ids AND sent_at IS NULL AND dead_at IS NULL AND due_at <= {now}
 
 type recentKeysParams struct {
 	Topic  string
-	Within int64 // microseconds from now, so it is negative
+	Within int64 // how far back to look, as a negative number of microseconds
 }
 
 // selectRecentKeys returns the ordering keys of the 100 unleased records that became due last.

@@ -1,7 +1,7 @@
 package store
 
 type pollParams struct {
-	Topics string // a JSON array
+	Topics string // the topics to poll, as a JSON array
 	Topic  string // only for the statements about one topic
 }
 
@@ -15,7 +15,7 @@ var pollTopics = define[pollParams]("pollTopics", texts{
 	// In these subqueries, the server can search an index only for equal values, not for a range.
 	// They therefore read the first or the last record, and compare it outside. MySQL sorts all
 	// records of the topic unless the order begins with the first column of the index. MariaDB
-	// sorts them if it does, and ignores the comment.
+	// sorts them if it does, and ignores the versioned SQL comment that adds this column for MySQL.
 	mysql: mysqlLanesAndTopics + `
 	SELECT r.due_at FROM {table} AS r FORCE INDEX ({claim index})
 	WHERE r.topic = t.topic AND ` + unordered + ` AND (leased_until IS NULL OR leased_until <= {now})
@@ -59,15 +59,17 @@ WITH t AS (SELECT CAST(@topic AS text) AS text)`
 WITH t AS MATERIALIZED (SELECT value AS text FROM json_each(@topics))`
 )
 
-// topicsWithWork is the main part of pollTopics. The index lookups are scalar subqueries, because
-// an EXISTS may be planned as a join that reads the whole backlog.
+// topicsWithWork is the part of a poll that checks each topic for records to claim. The index
+// lookups are scalar subqueries, because an EXISTS may be planned as a join that reads the whole
+// backlog.
 const topicsWithWork = `, w AS MATERIALIZED (SELECT t.text, CASE WHEN (
 	SELECT r.id FROM {table} AS r{if sparse}
 	WHERE r.topic = t.text AND ` + unordered + ` AND due_at <= {now}
 		AND ` + unleased + `
 	ORDER BY r.due_at, r.id LIMIT 1) IS NULL THEN 0 ELSE 1 END` + hasOrdered
 
-// fairTopicsWithWork is the main part of pollFairTopics.
+// fairTopicsWithWork is the part of a poll that checks each topic for unfinished records, in a
+// table with fair claims.
 const fairTopicsWithWork = `, w AS MATERIALIZED (SELECT t.text, CASE WHEN (
 	SELECT r.id FROM {table} AS r{first rows} WHERE r.topic = t.text AND ` + unordered + `
 	ORDER BY r.{tenant}, r.due_at, r.id LIMIT 1) IS NULL THEN 0 ELSE 1 END` + hasOrdered
@@ -101,7 +103,8 @@ SELECT l.*, 0 FROM (SELECT ` + mysqlLaneColumns + `) AS l
 UNION ALL
 SELECT t.topic, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, CASE WHEN (`
 
-// mysqlHasOrdered follows that subquery, looks for records with ordering keys, and ends the poll.
+// mysqlHasOrdered is the end of MySQL's poll. It closes the subquery for records without ordering
+// keys, and then looks for records with ordering keys.
 const mysqlHasOrdered = `) <= {now} THEN 1 ELSE 0 END + CASE WHEN (
 	SELECT r.open_key FROM {table} AS r FORCE INDEX ({index _order})
 	WHERE r.topic = t.topic AND (leased_until IS NULL OR leased_until <= {now})
@@ -110,7 +113,7 @@ FROM t HAVING work > 0`
 
 type dueParams struct {
 	Topic       string
-	From, Until any // a time, in the form that dialect.param returns
+	From, Until any // the period in which the record must have become due
 }
 
 // selectAnyDue returns the ID of an unleased record without an ordering key that became due in a

@@ -9,11 +9,11 @@ import (
 
 // Candidate is a due record that could be the probe of an open breaker.
 type Candidate struct {
-	ID          int64     // of the record
+	ID          int64     // the ID of the record
 	TenantID    string    // owner of the message
 	Type        string    // template name or event type
 	OrderingKey string    // empty: none
-	DueAt       time.Time // by the database's clock
+	DueAt       time.Time // when the record became due, by the database's clock
 	Failures    int       // the number of failed attempts in its history, at most eight
 	// TypeFailed and TenantFailed say when an attempt last failed among the unfinished records of
 	// the same type, and of the same tenant. They are zero if none has failed.
@@ -92,7 +92,8 @@ func (q *Queue) addLastFailures(ctx context.Context, topic string, candidates []
 	return err
 }
 
-// candidates reads one window of records, and reports whether it was full.
+// candidates reads up to candidateWindow records, and returns those that could be a probe. full
+// reports whether it reached that limit.
 func (q *Queue) candidates(
 	ctx context.Context, topic, order string, terms ...condition,
 ) (found []Candidate, full bool, err error) {

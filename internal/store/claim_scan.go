@@ -13,12 +13,14 @@ import (
 // claimRow scans the rows of a claim. Every column has a scanner, because database/sql would use
 // reflection for other types, or copy bytes once more.
 type claimRow struct {
-	most    int64   // payloads beyond this total size are left unread; zero: no limit
+	// most is the limit on the total size of payloads, beyond which they are left unread; zero: no
+	// limit.
+	most    int64
 	read    int64   // the total size of the payloads so far
 	row     Claim   // receives the current row
 	into    []any   // the scanners of all columns
 	history []byte  // the history of the current row
-	block   []Claim // room for the next claims, which saves allocations
+	block   []Claim // preallocated space for the next claims
 }
 
 // scan reads a row. Further columns are scanned into others, which are the same for all rows.
@@ -48,8 +50,8 @@ func (r *claimRow) columns() []any {
 	}
 }
 
-// payload reads the payload, unless it would exceed the limit in most. The first payload is always
-// read, so that a message of any size can be delivered.
+// payload reads the payload, unless it would exceed the limit on the total size of payloads. The
+// first payload is always read, so that a message of any size can be delivered.
 func (r *claimRow) payload(v any) error {
 	c := &r.row
 	payload := bytesOf(v)

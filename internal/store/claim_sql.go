@@ -16,8 +16,8 @@ const (
 	isLateAtMostOnce = `(status = 'pending' AND ` + isLate + `)`
 )
 
-// topicIsFree is true unless the whole topic is held. Like the two subqueries below, it runs once
-// for each claim, so it costs next to nothing while no lane is held.
+// topicIsFree is true unless the whole topic is held. It runs once for each claim, so it costs next
+// to nothing while no lane is held.
 const topicIsFree = `NOT EXISTS (
 			SELECT 1 FROM {lanes} AS l WHERE l.topic = @topic AND l.tenant_id = '' AND ` + laneIsHeld + `)`
 
@@ -44,7 +44,8 @@ var unlessTypeHeld = texts{
 }
 
 // claimDue claims the oldest due records without an ordering key that nobody has locked, and
-// returns the columns of claimRow. On MySQL, every claim only locks its records; see lockAndLease.
+// returns the columns of claimRow. On MySQL, the statement only locks the records, and lockAndLease
+// then leases them.
 var claimDue = define[claimParams]("claimDue", texts{
 	// The subquery is an array, which is computed only once. With IN, it could run once for each
 	// outer row and take more records than its limit. The second limit is the largest claim.
@@ -72,9 +73,10 @@ WHERE id IN (
 )
 RETURNING ` + sqliteClaimed,
 
-	// The index has finished records, and those with ordering keys, behind the others, so the claim
-	// never reads them. In all claims, concat turns the tenant into a string. CAST would give it
-	// the collation of the connection, which may conflict with that of the column.
+	// In MySQL's index, finished records and those with ordering keys sort after the records to
+	// claim, so the claim never reads them. In all claims, concat turns the tenant into a string.
+	// CAST would give it the collation of the connection, which may conflict with that of the
+	// column.
 	mysql: `
 SELECT ` + mysqlClaimed + `
 FROM {table} FORCE INDEX ({index _due})
@@ -88,7 +90,8 @@ ORDER BY due_at, id LIMIT @limit @locking`,
 // claimByID claims the records with given IDs, whatever their lanes, and returns the columns of
 // claimRow.
 var claimByID = define[claimParams]("claimByID", texts{
-	// It lacks the predicate of the claim index, so that the planner takes the primary key.
+	// This statement lacks the predicate of the claim index, so that the planner takes the primary
+	// key.
 	postgres: `
 UPDATE {table} SET ` + postgresLease + `
 WHERE id = ANY(ARRAY(
@@ -134,8 +137,9 @@ const postgresLease = `
 	failing_since = CASE WHEN {live} THEN failing_since END,
 	updated_at = {now}`
 
-// sqliteLease does the same as postgresLease. The history keeps eight entries, and starts again if
-// somebody has written a value that is not JSON.
+// sqliteLease is the SET clause of every claim on SQLite. It leases the records that can be
+// delivered, and marks the rest as expired or failed. The history keeps eight entries, and starts
+// again if somebody has written a value that is not JSON.
 const sqliteLease = `
 	status = CASE WHEN {live} THEN 'processing' WHEN {late} THEN 'expired' ELSE 'failed' END,
 	lease_token = CASE WHEN {live} THEN @token END,

@@ -33,7 +33,8 @@ func (q *Queue) TakeBack(ctx context.Context, r ClaimRequest, ordered bool) (int
 	return len(written), err
 }
 
-// reads returns the conditions for the part of an index that a claim has read.
+// reads returns the conditions that select the range of an index which the claim with this request
+// has read.
 func (s *Store) reads(r ClaimRequest, ordered bool) []condition {
 	topic := condition{"topic = ?", []any{r.Topic}}
 	if ordered {

@@ -15,7 +15,7 @@ func (s *Store) Clock(db *gorm.DB, d time.Duration) (time.Time, error) {
 }
 
 type clockParams struct {
-	Offset int64 // microseconds
+	Offset int64 // microseconds to add to the database's time
 }
 
 // selectClock returns the database's time plus an offset.

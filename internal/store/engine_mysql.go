@@ -51,7 +51,7 @@ func (mysql) columnType(c column) string {
 	switch {
 	case c.typ == "jsonb" && c.name == "": // for a CAST, which does not accept longtext
 		return "char"
-	case c.typ == "text" && c.name == "": // no table supplies the character set
+	case c.typ == "text" && c.name == "": // in a CAST, no table supplies the character set
 		return "varchar(255) CHARACTER SET utf8mb4"
 	case c.name == "recipient", c.name == "last_error_text":
 		return "varchar(2000)"
@@ -71,7 +71,7 @@ var mysqlTypes = map[string]string{
 
 func (mysql) param(t time.Time) any {
 	if t.IsZero() {
-		return "0001-01-01 00:00:00" // a row from SQL can be due at Go's zero time
+		return "0001-01-01 00:00:00" // plain SQL may have written Go's zero time as a due time
 	}
 	return t.UTC().Format(mysqlTime)
 }

@@ -146,7 +146,8 @@ func (m mysql) allocateIDs(
 	return ids, at.Time, err
 }
 
-// deleteBlank deletes blank rows, and returns the time of the database.
+// deleteBlank deletes the placeholder rows that were inserted to reserve IDs, and returns the time
+// of the database.
 func (s *Store) deleteBlank(tx direct, rows []Row, ids []int64) (now instant, err error) {
 	if s.sharded {
 		return s.deleteBlankOnShards(tx, rows, ids)

@@ -12,14 +12,14 @@ import (
 // a connection behind, until the server has none left. These writes therefore tell the server their
 // deadline. MariaDB ends such a wait by itself.
 const (
-	// mysqlWaitLess and mysqlWaitAsBefore extend mysqlEndSoon and mysqlEndAsBefore, so that they
-	// also set and restore the time that a statement waits for a table lock.
+	// mysqlWaitLess and mysqlWaitAsBefore are appended to the SET statements before and after a
+	// transaction. They shorten and restore the time that a statement waits for a table lock.
 	mysqlWaitLess = `, @outbox_wait = @@lock_wait_timeout,
 	SESSION lock_wait_timeout = CAST(least(@@lock_wait_timeout, %d) AS UNSIGNED)`
 	mysqlWaitAsBefore = `, lock_wait_timeout = @outbox_wait`
 
-	// mysqlWaitLessOnce is a hint that limits this time for a single statement, outside the
-	// transactions of mysqlTransaction.
+	// mysqlWaitLessOnce is a hint that limits the wait for a table lock for a single statement,
+	// outside the transactions of mysqlTransaction.
 	mysqlWaitLessOnce = `/*+ SET_VAR(lock_wait_timeout=%d) */`
 )
 

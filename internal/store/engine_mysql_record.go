@@ -68,10 +68,10 @@ func (m mysql) lockAndRecord(
 
 var errSomeLost = errors.New("some records did not match")
 
-// recordSent writes outcomes that are all justSent, in half the time of the usual statements, and
-// returns their IDs in order. It skips locked records, unless there is only one outcome. The server
-// reports only how many records have changed, so if any has lost its lease, recordSent rolls back
-// and returns no IDs.
+// recordSent writes outcomes that say only that their messages were sent, in half the time of the
+// usual statements, and returns their IDs in order. It skips locked records, unless there is only
+// one outcome. The server reports only how many records have changed, so if any has lost its lease,
+// recordSent rolls back and returns no IDs.
 func (m mysql) recordSent(
 	s *Store, db *gorm.DB, how outcomeWrite, outcomes []Outcome,
 ) (ids []int64, err error) {

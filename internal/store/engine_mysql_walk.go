@@ -102,8 +102,8 @@ func addScheduled(r claiming, locked map[int64]candidate) error {
 	return err
 }
 
-// freeRun returns the due records at the beginning of a key, at most limit. It returns none if the
-// key is not free.
+// freeRun returns the due records at the beginning of an ordering key, at most limit. It returns
+// none if any of the key's records is leased or could not be locked.
 func freeRun(locked map[int64]candidate, ids []int64, limit int) (run []*Claim) {
 	due := true
 	for _, id := range ids {
@@ -156,10 +156,10 @@ func (m mysql) claimFair(c claiming) (claims []*Claim, next string, err error) {
 // group contains the first records of an ordering key or a tenant.
 type group struct {
 	name string  // the key or the tenant
-	ids  []int64 // in the order of the index
+	ids  []int64 // the IDs of the group's records, in the order of the index
 	more bool    // the index may have further records
 
-	later int // how many records after those in ids are not due; only for tenants
+	later int // how many of a tenant's records were read and are not due yet
 }
 
 // A claim reads at most maxReads parts of the index and maxWalked records, so that it stays short

@@ -10,7 +10,7 @@ import (
 // protocol supports, and the server parses it in half the time of JSON.
 type array struct {
 	literal []byte
-	nulls   int // NULLs that follow the literal, and that the next value will write out
+	nulls   int // the number of trailing NULLs that have not been appended to literal yet
 }
 
 // separate prepares the literal for the next value.

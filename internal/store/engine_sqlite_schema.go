@@ -70,10 +70,10 @@ func (e sqlite) upgrade(s *Store, t table, has catalogue) []change {
 	return []change{{statements: statements}}
 }
 
-// sqliteGuard is like postgresGuard. It uses a trigger, because SQLite cannot add a constraint to a
-// table. It also checks that the times are times, because SQLite stores any value in any column.
-// Times are compared as strings, so one with a T before the hour would come up to a day late,
-// and one that sorts before the zero time never.
+// sqliteGuard returns the statement that makes the table refuse an empty ordering key. It uses a
+// trigger, because SQLite cannot add a constraint to a table. It also checks that the times are
+// times, because SQLite stores any value in any column. Times are compared as strings, so one with
+// a T before the hour would come up to a day late, and one that sorts before the zero time never.
 func sqliteGuard(s *Store) string {
 	name := s.engine.quote(s.guardName())
 	return s.fill(`CREATE TRIGGER IF NOT EXISTS `+name+` BEFORE INSERT ON {table}

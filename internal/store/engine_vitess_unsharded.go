@@ -50,7 +50,8 @@ func (s *Store) idObstacles(db *gorm.DB) []string {
 	return []string{s.missingIDs()}
 }
 
-// explainNullID adds the remedy to the error of an INSERT into such a table.
+// explainNullID adds the remedy to the error of an INSERT that failed because the table, in an
+// unsharded Vitess keyspace, generates no IDs.
 func (s *Store) explainNullID(err error) error {
 	const columnCannotBeNull = 1048
 	if !s.unsharded || dbconn.MySQLNumber(err) != columnCannotBeNull {

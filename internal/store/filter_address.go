@@ -40,7 +40,8 @@ func (s *Store) confirm(db *gorm.DB, f Filter, terms []condition) ([]condition, 
 	if f.Address == nil {
 		return terms, nil
 	}
-	// A record that a search finds by a key is selected whatever its recipient.
+	// A record that matches the search by its ordering key or message ID is selected whatever its
+	// recipient.
 	other := condition{"1 = 0", nil}
 	if f.NamedRecipient {
 		f.NamedRecipient = false

@@ -6,15 +6,16 @@ type keyParams struct {
 	Column literal // idempotency_key or ordering_key
 	Key    string
 	Prefix string
-	Length int    // of a derived key, in characters
+	Length int    // the length of a derived key, in characters
 	AllF   string // the derived key whose hash has only the digit f
 	All9   string // the derived key whose hash has only the digit 9
 	AllA   string // the derived key whose hash has only the digit a
-	Tenant string // whose records selectIDsByKey searches
+	Tenant string // the tenant whose records selectIDsByKey searches
 }
 
-// isKeyOrCopy is a condition for the records that have a key or one of its copies. The copies are
-// one range of an index. Other keys can lie in that range, so it also checks their form.
+// isKeyOrCopy is a condition for the records that have a key or a key that a route has derived from
+// it. The derived keys are one range of an index. Other keys can lie in that range, so it also
+// checks their form.
 var isKeyOrCopy = define[keyParams]("isKeyOrCopy", texts{
 	postgres: `(@column = @key OR ` + postgresIsCopy + `)`,
 	sqlite:   sqliteIsKeyOrCopy,
@@ -23,27 +24,30 @@ var isKeyOrCopy = define[keyParams]("isKeyOrCopy", texts{
 	AND char_length(@column) = @length AND substring(@column, char_length(@prefix) + 1) NOT REGEXP '[^0-9a-f]')`,
 })
 
-// postgresIsCopy compares keys in the collation of the database. Most collations sort f last of the
-// hexadecimal digits, but some sort digits after letters, and Danish sorts aa after z.
+// postgresIsCopy matches the keys that a route has derived from a key. It compares them in the
+// collation of the database. Most collations sort f last of the hexadecimal digits, but some sort
+// digits after letters, and Danish sorts aa after z.
 const postgresIsCopy = `@column > @prefix
 	AND @column <= greatest(CAST(@all_f AS text), CAST(@all_9 AS text), CAST(@all_a AS text))
 	AND char_length(@column) = @length AND rtrim(@column, '0123456789abcdef') = @prefix`
 
-// sqliteIsKeyOrCopy has one range that covers the key and its copies, because SQLite prefers
-// another index to two ranges. With BETWEEN, it may take IS NOT NULL as the lower bound instead.
+// sqliteIsKeyOrCopy has one range that covers a key and the keys derived from it, because SQLite
+// prefers another index to two ranges. With BETWEEN, it may take IS NOT NULL as the lower bound
+// instead.
 const sqliteIsKeyOrCopy = `(@column >= min(@key, @prefix) AND @column <= max(@key, @all_f)
 	AND (@column = @key OR length(@column) = @length AND rtrim(@column, '0123456789abcdef') = @prefix))`
 
-// inKeyRange is a condition with one range that covers a key and its copies, for an index that
-// seems empty. It cannot replace isKeyOrCopy, because many other keys can lie in that range.
+// inKeyRange is a condition with one range that covers a key and the keys derived from it, for an
+// index that the planner believes to be empty. It cannot replace isKeyOrCopy, because many other
+// keys can lie in that range.
 var inKeyRange = define[keyParams]("inKeyRange", texts{
 	postgres: `@column /* redundant, gives the index one range */ BETWEEN least(CAST(@key AS text), CAST(@prefix AS text))
 	AND greatest(CAST(@key AS text), CAST(@all_f AS text), CAST(@all_9 AS text), CAST(@all_a AS text))`,
 })
 
-// inLongKeyRange is inKeyRange for a key so long that its copies begin with only a part of it.
-// Whether they sort before or after the key then depends on the collation. The subquery is NULL,
-// but makes least and greatest compare as the column does.
+// inLongKeyRange is inKeyRange for a key so long that the keys derived from it begin with only a
+// part of it. Whether they sort before or after the key then depends on the collation. The subquery
+// is NULL, but makes least and greatest compare as the column does.
 var inLongKeyRange = define[keyParams]("inLongKeyRange", texts{
 	postgres: `@column /* redundant, gives the index one range */ BETWEEN
 	least(CAST(@key AS text), CAST(@prefix AS text), ` + columnCollation + `)
@@ -53,8 +57,8 @@ var inLongKeyRange = define[keyParams]("inLongKeyRange", texts{
 
 const columnCollation = `(/* only for its collation */ SELECT @column FROM {table} WHERE false)`
 
-// selectIDsByKey is a subquery for the IDs of a tenant's records that have a key or one of its
-// copies.
+// selectIDsByKey is a subquery for the IDs of a tenant's records that have a key or a key that a
+// route has derived from it.
 var selectIDsByKey = define[keyParams]("selectIDsByKey", texts{
 	// In an index that seems empty, the planner would not search for the two sides of an OR. A
 	// tenant has a key only once, so the first query can ask for its first row. That also keeps the
@@ -70,7 +74,8 @@ var selectIDsByKey = define[keyParams]("selectIDsByKey", texts{
 
 const ofOneTenant = `{tenant} = CAST(@tenant AS {tenant type})`
 
-// selectIDsByKeyOfAnyTenant is selectIDsByKey for all tenants.
+// selectIDsByKeyOfAnyTenant is a subquery for the IDs of the records, of any tenant, that have a
+// key or a key that a route has derived from it.
 var selectIDsByKeyOfAnyTenant = define[keyParams]("selectIDsByKeyOfAnyTenant", texts{
 	postgres: `WITH tenants AS (` + tenantsWithKeys + `)
 	SELECT id FROM {table} WHERE {tenant} = ANY(ARRAY(SELECT tenant FROM tenants)) AND @column = @key
@@ -101,13 +106,14 @@ var hasIDFrom = define[idQuery]("hasIDFrom", texts{
 })
 
 type keyTenantsParams struct {
-	Key, First, Last literal // a key, and the bounds of its copies, from mysqlLiteral
+	// These are a key and the bounds of the keys derived from it, each quoted by mysqlLiteral.
+	Key, First, Last literal
 	Limit            int
 }
 
-// selectTenantsByKey returns each tenant that has a key or a key in the range of its copies, and
-// the lowest such key. MySQL needs only a few index lookups for each tenant, but only in a query
-// with min whose conditions are all ranges between literals.
+// selectTenantsByKey returns each tenant that has a key or a key in the range of those derived from
+// it, and the lowest such key. MySQL needs only a few index lookups for each tenant, but only in a
+// query with min whose conditions are all ranges between literals.
 var selectTenantsByKey = define[keyTenantsParams]("selectTenantsByKey", texts{
 	mysql: `
 WITH t AS (

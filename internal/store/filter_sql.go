@@ -6,7 +6,7 @@ import "gorm.io/gorm"
 // explains why it must imply no other.
 
 // The predicates of the indexes that a claim uses. A dead record that blocks its ordering key stays
-// in the second index, where it blocks the records behind it.
+// in the second index, where it blocks the later records of its key.
 const (
 	unordered = `ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL`
 	ordered   = `ordering_key IS NOT NULL AND sent_at IS NULL AND (dead_at IS NULL OR blocks_key)`

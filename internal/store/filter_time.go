@@ -41,7 +41,7 @@ SELECT coalesce(low, 0), coalesce(high, 0) + 1 FROM ends`,
 
 type ageParams struct {
 	ID    int64
-	Since any // a time, in the form that dialect.param returns
+	Since any // the time with which the record's time of enqueue is compared
 }
 
 // selectAge returns the first ID from @id on, and whether its record was enqueued since a time.

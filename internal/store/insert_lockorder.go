@@ -11,7 +11,8 @@ import (
 //
 // Before it sorts rows, it reserves their IDs and reads the time, so that IDs and due times still
 // follow the order of the messages. That takes one more statement. Rows that are already sorted
-// skip it, unless their message IDs may not be unique; see chunkLen.
+// skip it, unless their message IDs may not be unique, because the results could then not be
+// matched to the rows without IDs.
 func (s *Store) inLockOrder(tx direct, rows []Row) ([]Row, error) {
 	shared := len(rows) > 1 && slices.ContainsFunc(rows, func(r Row) bool { return r.SharedID })
 	if s.engine.singleWriter() || !shared && s.inOrderOfKeys(rows) {

@@ -13,7 +13,7 @@ import (
 type shardKeys struct {
 	Tenant string
 	Keys   condition // an SQL list of the idempotency keys
-	Lock   literal   // mysqlBeyondSnapshot, or empty
+	Lock   literal   // the clause that locks the records, or empty for a plain read
 }
 
 // selectKeyOwnersOnShard returns the idempotency key, the ID, the message ID and the status of each
@@ -23,11 +23,12 @@ var selectKeyOwnersOnShard = define[shardKeys]("selectKeyOwnersOnShard", texts{
 		` FROM {table} WHERE {tenant} = @tenant AND idempotency_key IN @keys@lock`,
 })
 
-// findOnShards is findExisting with a statement for each tenant. A UNION would lose the locks.
+// findOnShards reads the records that own the idempotency keys of rows, and returns the rows whose
+// keys are free. It runs a statement for each tenant. A UNION would lose the locks.
 func (s *Store) findOnShards(
 	tx direct, lock bool, rows []Row, inserted []Inserted,
 ) (missing []Row, err error) {
-	byTenant := map[string]map[string]int{} // the N of the row with each key
+	byTenant := map[string]map[string]int{} // maps each tenant and key to the row's index, Row.N
 	for _, r := range rows {
 		if byTenant[r.Tenant] == nil {
 			byTenant[r.Tenant] = map[string]int{}
@@ -61,12 +62,13 @@ type shardRange struct {
 	Tenants     condition // an SQL list of the tenants, which selects the shards
 }
 
-// selectInsertedOnShards is selectInserted for the shards of some tenants.
+// selectInsertedOnShards returns the ID and the message ID of the records in a range of IDs. It
+// names their tenants, so that Vitess reads only their shards.
 var selectInsertedOnShards = define[shardRange]("selectInsertedOnShards", texts{
 	mysql: `SELECT id, message_id FROM {table} WHERE id BETWEEN @first AND @last AND {tenant} IN @tenants`,
 })
 
-// selectCallTimeOnShard is selectCallTime on the shard that has the record @first.
+// selectCallTimeOnShard returns the database's time on the shard that has the record @first.
 var selectCallTimeOnShard = define[shardRange]("selectCallTimeOnShard", texts{
 	mysql: `SELECT CAST({now} AS CHAR) FROM {table} WHERE id = @first AND {tenant} IN @tenants`,
 })
@@ -83,7 +85,8 @@ var deleteBlankRowsOnShards = define[shardRows]("deleteBlankRowsOnShards", texts
 	mysql: `DELETE /*+ INDEX(@table PRIMARY) */ FROM {table} WHERE id IN @ids AND {tenant} IN @tenants`,
 })
 
-// deleteBlankOnShards deletes blank rows, and returns the time of the database.
+// deleteBlankOnShards deletes the placeholder rows that were inserted to reserve IDs on Vitess, and
+// returns the time of the database.
 func (s *Store) deleteBlankOnShards(tx direct, rows []Row, ids []int64) (now instant, err error) {
 	first := shardRange{First: ids[0], Tenants: tenantList(rows[:1])}
 	clock := selectCallTimeOnShard.bind(s, first).condition()

@@ -60,7 +60,8 @@ VALUES (CAST($1 AS {tenant type}), CAST($2 AS text), CAST($3 AS text), CAST($4 A
 	CAST($10 AS text), 'pending', 0, CAST($11 AS integer),
 	coalesce(CAST($12 AS timestamptz), {now} + ($13) * interval '1 microsecond'), CAST($14 AS timestamptz), {now}, {now})`
 
-	// postgresInsert sets replaces to 0 in a record that has a key; see keyForProvider.
+	// postgresInsert inserts many rows. It sets the column replaces to 0 in a record with an
+	// idempotency key, which tells it apart from a record of release 0.1.
 	postgresInsert = `
 INSERT INTO {table} ({tenant}, topic, type, recipient, payload, headers, message_id, idempotency_key, replaces,
 	ordering_key, status, attempts, max_attempts, due_at, expires_at, created_at, updated_at)
@@ -173,8 +174,8 @@ CROSS JOIN {table} AS r ON r.{tenant} = CAST(m.tenant AS {tenant type}) AND r.id
 	mysql: `{current rows}` + mysqlKeyOwners + mysqlBeyondSnapshot,
 })
 
-// peekKeyOwners is selectKeyOwners before the insert. It locks nothing, and so sees only the
-// records in the transaction's snapshot.
+// peekKeyOwners finds the records that own the idempotency keys of rows, before the insert. It
+// locks nothing, and so sees only the records in the transaction's snapshot.
 var peekKeyOwners = define[positional]("peekKeyOwners", texts{mysql: mysqlKeyOwners})
 
 // peekKeyOwner is peekKeyOwners for one row, whose N, tenant and key are the parameters.

@@ -3,7 +3,7 @@ package store
 type tokenParams struct {
 	Topic       string
 	Burst       int
-	Rate        any   // tokens per second; a literal, except on MySQL
+	Rate        any   // tokens per second; part of the SQL text, except on MySQL
 	Thousandths int64 // the rate that Stats reports, in thousandths of a message per second
 
 	Wanted string  // except on MySQL: a JSON array of Tokens
@@ -50,7 +50,8 @@ ON CONFLICT (topic, tenant_id) DO UPDATE SET
 		THEN max(l.refilled_at, {now}) ELSE {now} END
 RETURNING tenant_id, granted, tokens`,
 
-	// Vitess passes a whole rate on as an integer, whose product could overflow without the cast.
+	// Vitess passes a rate without a fraction on as an integer, whose product could overflow
+	// without the cast.
 	mysql: `
 INSERT INTO {lanes} (topic, tenant_id, note, reason, failures, opened, fence, updated_at, refilled_at, granted, tokens, rate)
 VALUES (@topic, @tenant, '', '', 0, 0, '', {now}, {now}, 0, 1000000 * @burst, @thousandths)

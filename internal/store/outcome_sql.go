@@ -11,7 +11,8 @@ const (
 	// due time.
 	isPostponed = keepsError + ` AND o.delay IS NOT NULL AND o.until IS NULL`
 
-	// isSuppressed is true if the application has dropped the message; see the constant failed.
+	// isSuppressed is true if the application has dropped the message, which marks the record as
+	// withdrawn.
 	isSuppressed = `o.status = 'rejected' AND o.category = 'suppressed'`
 
 	// needsNoEntry is true if the history stays as it is: for a release, and for a success at the
@@ -180,15 +181,17 @@ STRAIGHT_JOIN {table} AS r FORCE INDEX (PRIMARY) ON r.id = o.record_id AND r.lea
 // sentParams describes outcomes that say only that their messages were sent.
 type sentParams struct {
 	IDs       any // the records: an array on PostgreSQL, and a literal list on MySQL
-	Externals any // the providers' IDs, from externalIDs or mysqlExternalID
+	Externals any // an SQL value with the provider's ID for each record, or nil if none has one
 
-	Tokens string // only on PostgreSQL: a JSON array with the token of each range of IDs
-	Starts any    // only on PostgreSQL: an array with the first ID of each range
-	Fence  any    // only on MySQL: a condition that pairs each token with its IDs
+	Tokens string // only on PostgreSQL: a JSON array with the lease token of each range of IDs
+	// Only on PostgreSQL: an array with the first ID of each range of IDs that share a lease token.
+	Starts any
+	Fence  any // only on MySQL: a condition that pairs each token with its IDs
 }
 
-// recordSent is a faster recordOutcomes for messages that were just sent. It returns the IDs of the
-// written records, except on MySQL, where it also leaves out records that have a history.
+// recordSent is a faster recordOutcomes for messages that were sent successfully. It returns the
+// IDs of the written records, except on MySQL, where it also leaves out records that have a
+// history.
 var recordSent = define[sentParams]("recordSent", texts{
 	// The subquery hides the number of IDs, or PostgreSQL would plan each small write again.
 	postgres: `

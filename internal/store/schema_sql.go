@@ -44,8 +44,8 @@ WITH path AS (
 
 // selectDefects returns the fields of each defect of a table.
 var selectDefects = define[tableParams]("selectDefects", texts{
-	// It reads only catalogs that selectCatalogue reads too, so it needs no other privilege and
-	// cannot abort the transaction of a migration that has succeeded.
+	// This query reads only catalogs that selectCatalogue reads too, so it needs no other privilege
+	// and cannot abort the transaction of a migration that has succeeded.
 	postgres: postgresTable + `
 SELECT 'id', '', '' FROM t JOIN pg_attribute AS a ON a.attrelid = t.oid
 WHERE t.relkind = 'r' AND a.attname = 'id' AND a.attidentity = '' AND NOT a.atthasdef
@@ -68,8 +68,9 @@ WHERE o.type IN ('index', 'trigger') AND o.name IN @names`,
 // selectObstacles returns a sentence about each setting that would hinder deliveries or Enqueue,
 // although the schema is right.
 var selectObstacles = define[none]("selectObstacles", texts{
-	// The sequence is behind after a cutover by logical replication. A role without privileges on
-	// the sequence cannot check that. Nor can Citus, where each node has its own range of IDs.
+	// The sequence of the IDs can lag behind the table's highest ID after a cutover by logical
+	// replication. A role without privileges on the sequence cannot check that. Nor can Citus,
+	// where each node has its own range of IDs.
 	postgres: `
 WITH i AS (SELECT CAST(pg_get_serial_sequence('{table}', 'id') AS regclass) AS sequence)
 SELECT 'row-level security applies to this role and may hide messages from it; give the processors a role with BYPASSRLS'

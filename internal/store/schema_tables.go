@@ -47,10 +47,10 @@ var hiddenColumns = append([]column{callColumn}, deadLetterColumns...)
 // column is a column of a table.
 type column struct {
 	name         string
-	typ          string // as in Record's tags
+	typ          string // the PostgreSQL type, which each engine translates
 	notNull      bool
 	key          bool
-	defaultValue string // SQL; empty: none
+	defaultValue string // the default as an SQL expression, or empty
 }
 
 // original reports whether every release has had the column. Those that a release adds are
@@ -80,7 +80,8 @@ var processedColumns = []column{
 	{name: "consumer", typ: "text", notNull: true, key: true},
 	{name: "message_id", typ: "text", notNull: true, key: true},
 	{name: "processed_at", typ: "timestamptz", notNull: true},
-	{name: "tenant_id", typ: "text", notNull: true, defaultValue: "''"}, // Vitess shards by it
+	// Vitess shards the table by the tenant.
+	{name: "tenant_id", typ: "text", notNull: true, defaultValue: "''"},
 }
 
 func tagged(model reflect.Type) []column {

@@ -12,7 +12,7 @@ const (
 	atMostOnce variant = 1 << iota // the topic is delivered at most once
 	typePaused                     // a type of the topic is paused
 	hasUntil                       // the request has an Until
-	variants                       // the number of different sets
+	variants                       // the number of possible combinations of the options
 )
 
 // when returns one of two values, depending on a condition.
@@ -47,9 +47,11 @@ func (s *Store) placeholders(v variant) map[string]string {
 
 		// The index that claims without ordering keys read.
 		"claim index": when(o.Fair, "{index _fair}", "{index _due}"),
-		// A join that keeps a query on the index that has its order; see plans_steer.go.
+		// A join that makes PostgreSQL read the index that has the query's order, instead of
+		// sorting.
 		"first rows": d.choose(texts{postgres: postgresFirstRows}),
-		// The same join, for a query that needs it only in a table with DeleteSent.
+		// The join that keeps a query on the index with its order, but only in a table with
+		// DeleteSent.
 		"if sparse": when(o.DeleteSent, "{first rows}", ""),
 		// The prefix of a statement that locks rows in the caller's transaction.
 		"current rows": s.currentRows(),
