@@ -45,13 +45,14 @@ const (
 // methods are pure: each returns the cadence after an event.
 type cadence struct {
 	interval  time.Duration // the configured PollInterval
-	batchWait time.Duration // how long a batch waits for more messages; see Batch.Wait
+	batchWait time.Duration // how long a batch waits for more messages after a wake-up
 
 	pause     time.Duration // how long to wait before the next round of claims
 	polling   polling       // whether the next round should poll before it claims
 	signalled time.Time     // when the last wake-up arrived
 	awaiting  bool          // a single transaction woke the loop; its message is not found yet
-	skipped   time.Duration // the pause that found replaced with a longer one, or zero
+	// skipped is the short pause that was skipped once the awaited message was found, or zero.
+	skipped time.Duration
 }
 
 func newCadence(interval, batchWait time.Duration) cadence {
@@ -128,8 +129,8 @@ func (c cadence) found(at time.Time) cadence {
 }
 
 // returned returns the cadence after a claimed record has become pending again, as for a retry. It
-// goes back to the short pauses that found skipped, because each retry needs another round of
-// claims.
+// goes back to the short pauses that were skipped when the awaited message was found, because each
+// retry needs another round of claims.
 func (c cadence) returned() cadence {
 	c.pause = soonest(c.pause, c.skipped)
 	c.skipped = 0

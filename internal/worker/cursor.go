@@ -23,16 +23,20 @@ type cursor struct {
 	polled  time.Time     // when the database was last asked whether the topic has work
 	ordered bool          // the topic has had records with ordering keys
 	ahead   time.Duration // the database's clock minus that of this process
-	bloated bool          // starting at the oldest record is too slow; see lookback.go
+	// bloated means that claims skip the oldest records, because dead index entries make reading
+	// them slow.
+	bloated bool
 
-	scanning     bool // lookBack is searching the topic's older records
-	pastFirst    bool // older records that lookBack has found get the rate's tokens first
+	scanning bool // lookBack is searching the topic's older records
+	// pastFirst means that the older records which lookBack has found get the rate's tokens before
+	// newer ones.
+	pastFirst    bool
 	orderedFirst bool // records with ordering keys are next in line for the rate's tokens
 
 	orderedAfter time.Time // lookBack does not claim records with ordering keys before this time
 
 	// These count the records of the last claim without and with ordering keys, if none of them
-	// could be delivered. The next such claim then reads more; see readLimit.
+	// could be delivered. The next such claim then reads up to twice as many.
 	skippedUnordered, skippedOrdered int
 }
 

@@ -15,7 +15,7 @@ type deadline struct {
 	mu     sync.Mutex
 	inner  context.Context // the real context with the deadline; nil until it is needed
 	cancel context.CancelFunc
-	ended  bool // end was called before the deadline, so inner must start out cancelled
+	ended  bool // end was called before the deadline, so the real context must start out cancelled
 }
 
 // Deadline implements [context.Context].

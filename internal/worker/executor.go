@@ -47,7 +47,8 @@ func (e *executor) report(ctx context.Context, o outcome, v Verdict, took time.D
 		case v.Category == policy.CategoryCredentials && refusedByMailServer(v.Code):
 			text = "outbox: the mail server refused a message; check the sender's address, its " +
 				"permission to relay, and the server's spam policy"
-		case v.Category == policy.CategoryCredentials: // they may not have reached the provider
+		// The credentials may never have reached the provider.
+		case v.Category == policy.CategoryCredentials:
 			text = "outbox: credentials are missing or invalid; the topic's messages are waiting"
 		}
 		e.shared.cfg.Logger.ErrorContext(ctx, text,

@@ -21,8 +21,8 @@ func (c *claimer) claimOrderedShare(
 		read = c.readLimit(from, share, limit)
 	}
 	if read == 0 {
-		// Go first in the next round, or messages without ordering keys would take every free
-		// sender.
+		// Let the messages with ordering keys go first in the next round, or those without would
+		// take every free sender.
 		c.pool.rotation.continueWith(from)
 		return nil, false, nil
 	}

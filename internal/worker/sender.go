@@ -24,9 +24,10 @@ type sender struct {
 	todo     [][]*claim // batches that the sender has taken and not yet started
 	starting []*claim   // the batch that has passed all checks, and is attempted next
 	attempt  *attempt   // the attempt whose transport call comes next, or nil
-	next     []*claim   // messages whose predecessors in their ordering keys have finished
-	reports  []report   // finished attempts to pass to OnEvent and the log
-	reported int        // how many of the reports have been passed on
+	// next is the next claimed message of each ordering key whose previous one has finished.
+	next     []*claim
+	reports  []report // finished attempts to pass to OnEvent and the log
+	reported int      // how many of the reports have been passed on
 }
 
 // report describes a finished attempt at one message, for OnEvent, the log and the instrumentation.

@@ -13,7 +13,7 @@ type source struct {
 	topic   string
 	ordered bool
 	since   time.Time // if until is set, only records due from this time are claimed
-	until   time.Time // if set, only records due before this time are claimed; see lookBack
+	until   time.Time // if set, only records due before this time are claimed
 
 	// If refill is not nil and the topic's rate has no tokens left, the claim stores the time until
 	// the next token in it.

@@ -15,9 +15,9 @@ import (
 type unconfirmed struct {
 	store.ClaimRequest
 	ordered bool          // the statement was ClaimOrdered
-	leased  time.Time     // when its leases end, if it took any
+	leased  time.Time     // when the statement's leases end, if it took any
 	next    time.Time     // when to try next to release its records
-	wait    time.Duration // how long to wait if that try finds no records
+	wait    time.Duration // how long to wait if the next try to release its records finds none
 }
 
 // maxUnconfirmed limits how many failed claim statements a pool remembers. It keeps the first ones
