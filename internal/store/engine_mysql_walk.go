@@ -162,8 +162,9 @@ type group struct {
 	later int // how many of a tenant's records were read and are not due yet
 }
 
-// A claim reads at most maxReads parts of the index and maxWalked records, so that it stays short
-// if many keys are blocked. A part has at most maxPart records, unless the claim's limit is higher.
+// A claim stops after maxReads parts of the index, or once it has read maxWalked records, so that
+// it stays short if many keys are blocked. A part has at most maxPart records, unless the claim's
+// limit is higher.
 const (
 	maxReads  = 100
 	maxWalked = 20_000

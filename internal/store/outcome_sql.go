@@ -114,7 +114,8 @@ var recordFreeOutcomes = define[outcomeParams]("recordFreeOutcomes", texts{
 	SELECT f.id FROM {table} AS f WHERE f.id = ANY(ARRAY(SELECT record_id FROM o)) FOR UPDATE SKIP LOCKED`),
 })
 
-// postgresRecord returns the statement that writes the outcomes of a query's records.
+// postgresRecord returns the UPDATE that writes @outcomes. records is a subquery for the IDs to
+// update, which can read the outcomes as the table o.
 func postgresRecord(records string) string {
 	return `
 WITH o AS MATERIALIZED (
