@@ -91,7 +91,7 @@ func (f *failures) readPeriod(db *gorm.DB, p outbox.Plugin, selected outbox.Filt
 		Topic: selected.Topic, TenantID: selected.TenantID,
 		From: selected.EndedFrom, To: selected.EndedTo,
 	}
-	if o.To.IsZero() {
+	if o.To.IsZero() || o.To.Year() >= 9999 { // scripts use such a time for "no end"
 		if o.To, err = p.Now(db); err != nil {
 			return err
 		}

@@ -54,6 +54,14 @@ func withClass(page *html.Node, class string) (found []*html.Node) {
 
 func green(page *html.Node) bool { return len(withClass(page, "empty good")) > 0 }
 
+func TestFailuresAcceptAPeriodWithoutAnEnd(t *testing.T) {
+	h, _ := open(t, Options{})
+	for _, end := range []string{"3000-01-01T00:00:00Z", "9999-12-31T23:59:59Z"} {
+		get(t, h, "/failures?ended_to="+end)
+		get(t, h, "/failures?ended_from=2000-01-01T00:00:00Z&ended_to="+end)
+	}
+}
+
 func TestFailuresOfAPeriodAreGreenOnlyIfNothingFailed(t *testing.T) {
 	h, db := open(t, Options{})
 	path := "/failures?topic=email&" + around()
