@@ -41,12 +41,8 @@ func (in *installation) match(db *gorm.DB, o SearchOptions) (SearchResult, error
 		return SearchResult{}, err
 	}
 	to, err := in.scan(db, &m, selection)
-	if err == nil && len(m.found.Records) == 0 && to.Next != 0 && o.After.ID == 0 {
-		var old []Record
-		old, err = in.guessByMessageID(db, m.byMessageID(selection), to.Next, false)
-		for _, r := range old {
-			m.add(r, m.columns(r))
-		}
+	if err == nil && to.Next != 0 && o.After.ID == 0 && m.scanned < o.Filter.Limit {
+		err = in.matchOlder(db, &m, selection, m.position(to))
 	}
 	if err != nil {
 		return SearchResult{}, wrap("search", err)
@@ -76,10 +72,54 @@ func (in *installation) scan(
 			return to, err
 		}
 		before, deadline = m.position(to), time.Now().Add(searchFor)
-		if end, ok := db.Statement.Context.Deadline(); ok && end.Sub(deadline) < 2*searchFor {
-			return to, nil // a result is better than a timeout
+		if !hasTimeToScan(db) {
+			return to, nil
 		}
 	}
+}
+
+// hasTimeToScan reports whether the context leaves ample time for another scan. If not, a partial
+// result is better than a timeout.
+func hasTimeToScan(db *gorm.DB) bool {
+	end, ok := db.Statement.Context.Deadline()
+	return !ok || time.Until(end) >= 3*searchFor
+}
+
+// matchOlder adds exact matches with IDs below before, which the scan has not reached. An
+// application's own index or the time in a message ID finds these at any age, but a condition for
+// words cannot use either.
+func (in *installation) matchOlder(
+	db *gorm.DB, m *matcher, selection store.Filter, before int64,
+) error {
+	room := m.Filter.Limit - m.scanned
+	take := func(records []Record) (last int64) {
+		for _, r := range records {
+			if room == 0 {
+				return 0
+			}
+			if columns := m.columns(r); columns != nil && m.found.Matches[r.ID] == nil {
+				m.add(r, columns)
+				room--
+			}
+			last = r.ID
+		}
+		return last
+	}
+	if (m.Words || m.Payloads) && hasTimeToScan(db) {
+		deadline := time.Now().Add(searchFor)
+		to, err := store.SearchWords(in.store, db, selection, store.Words{}, before, deadline, take)
+		if before = to.Next; err != nil || before == 0 {
+			return err
+		}
+	}
+	for _, columns := range m.found.Matches {
+		if slices.Contains(columns, "message_id") {
+			return nil
+		}
+	}
+	guessed, err := in.guessByMessageID(db, m.byMessageID(selection), before, false)
+	take(guessed)
+	return err
 }
 
 // position returns the ID below which a scan that has come so far continues. The last match can be

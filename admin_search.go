@@ -81,13 +81,16 @@ const (
 // Search is like [List] but stops scanning after half a second, and returns what it has found. The
 // result says how far it got and how to continue. Only a scan of unfinished records, for Statuses
 // that are all pending or processing, runs to its end. A search for a message ID also uses the time
-// in the ID, so it can return an old record that a later page has again. With Words or Payloads, it
-// takes up to two seconds if it needs them to cover the last 24 hours and its context allows it.
+// in the ID, so it can return an old record that a later page has again.
 //
-// With an index on (recipient, id) or (ordering_key, id), it finds all matches in one call. The
-// outbox creates neither, because every index slows down every message. The first does not help if
-// Text is an email address or a phone number; use Filter.Recipient then. Neither helps with Words
-// or Payloads; narrow such a search by the time of enqueue.
+// With Words or Payloads, it takes up to two seconds to cover the last 24 hours, if its context
+// allows that. An incomplete first page then gets another half second for older exact matches,
+// which later pages have again. To find a word in old messages, narrow the search by the time of
+// enqueue.
+//
+// With an index on (recipient, id) or (ordering_key, id), it finds all exact matches in one call.
+// The outbox creates neither, because every index slows down every message. The first does not help
+// if Text is an email address or a phone number; use Filter.Recipient then.
 func Search(db *gorm.DB, o SearchOptions) (SearchResult, error) { return Plugin{}.Search(db, o) }
 
 // Search is like the package-level [Search] but uses the plugin's table.

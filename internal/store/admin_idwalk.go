@@ -18,12 +18,13 @@ const (
 type idWalk struct {
 	low, high int64 // the IDs that are left; high is exclusive
 	span      int64 // number of IDs in the next range
+	least     int64 // the number of IDs in the smallest range
 }
 
 // newestIDs returns a walk over the IDs that the records of a filter can have. If before is not
 // zero, it leaves out that ID and the higher ones.
 func (s *Store) newestIDs(db *gorm.DB, f Filter, before int64) (idWalk, error) {
-	w := idWalk{span: searchFirst}
+	w := idWalk{span: searchFirst, least: searchFirst / 10}
 	from, to, err := s.idLimits(db, f)
 	if err == nil {
 		err = selectIDRange.row(s, session(db), none{}, &w.low, &w.high)
@@ -64,7 +65,7 @@ func (w *idWalk) each(read func(ids condition) (enough bool, err error)) (err er
 		began := time.Now()
 		from := max(w.low, w.high-w.span)
 		enough, err = read(condition{"id >= ? AND id < ?", []any{from, w.high}})
-		w.high, w.span = from, nextSpan(w.span, time.Since(began))
+		w.high, w.span = from, max(nextSpan(w.span, time.Since(began)), w.least)
 	}
 	return err
 }
@@ -78,7 +79,7 @@ func nextSpan(span int64, took time.Duration) int64 {
 	case took < searchStep/2:
 		return 2 * span
 	case took > 2*searchStep:
-		return max(span/2, searchFirst/10)
+		return span / 2
 	default:
 		return span
 	}

@@ -17,10 +17,11 @@ type Words struct {
 }
 
 const (
-	// wordsFirst is the number of IDs in the first step of a search for text in keys or payloads.
-	// It is small because that step is always completed, even if every record has to be examined.
+	// wordsFirst is the number of IDs in the first step of a search for text in keys. It is small
+	// because that step is always completed, even if every record has to be examined.
 	wordsFirst = 2500
-	// wordsChunk is the number of records that a search for text has in memory at once.
+	// wordsChunk is the number of records that a search for text has in memory at once. A search of
+	// payloads begins with a step of only so many IDs, because payloads can be large.
 	wordsChunk = 250
 )
 
@@ -40,7 +41,8 @@ func SearchWords[R any](
 	if err != nil {
 		return Found{}, err
 	}
-	w.span = wordsFirst
+	w.span = when[int64](words.Payloads, wordsChunk, wordsFirst)
+	w.least = w.span
 	terms, columns := s.wordsQuery(f, words)
 	start, interrupted := w.high, int64(0)
 	err = w.each(func(ids condition) (enough bool, err error) {

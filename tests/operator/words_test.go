@@ -45,13 +45,41 @@ func TestASlowSearchForAWordMissesNothingAndPointsAtNoRefusedRecord(t *testing.T
 					require.Zero(t, want)
 					return requests
 				}
-				// The steps begin above the highest ID, and cover multiples of 2,500 IDs.
-				require.True(t, allowed(o.After.ID) || o.After.ID%100 == 1, "position %d", o.After.ID)
+				// The steps begin above the highest ID, and cover multiples of 250 IDs.
+				require.True(t, allowed(o.After.ID) || o.After.ID%250 == 1, "position %d", o.After.ID)
 				require.False(t, found.Since.IsZero())
 			}
 		}
 		recent := run()
 		time.Sleep(25 * time.Hour)
 		require.Greater(t, run(), recent, "a search takes more time for the last day")
+	})
+}
+
+// A thousand newer records mention the old one, and examining each takes 5 ms.
+func TestASlowSearchForAWordStillFindsOldExactMatches(t *testing.T) {
+	now := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(now))
+		db := rig.OpenSQLite(t, gorm.Config{})
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		old := rig.Enqueue(t, db, outbox.Message{Topic: "email", OrderingKey: "booking"})[0]
+		mention := outbox.Message{Topic: "email", Payload: "booking " + old.MessageID}
+		newest := rig.Enqueue(t, db, slices.Repeat([]outbox.Message{mention}, 1000)...)[999]
+		time.Sleep(25 * time.Hour)
+		for _, text := range []string{"booking", old.MessageID} {
+			began := time.Now()
+			found, err := outbox.Search(db, outbox.SearchOptions{
+				Text: text, Payloads: true, Allow: func(r outbox.Record) bool {
+					time.Sleep(5 * time.Millisecond)
+					return r.ID == newest.ID
+				},
+			})
+			require.NoError(t, err)
+			require.Less(t, time.Since(began), 2*time.Second, "the first step is too large")
+			require.Len(t, found.Records, 2)
+			require.Equal(t, []int64{newest.ID, old.ID}, []int64{found.Records[0].ID, found.Records[1].ID})
+			require.Greater(t, found.Next.ID, old.ID, "the scan goes on where it stopped")
+		}
 	})
 }
