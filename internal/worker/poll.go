@@ -9,10 +9,10 @@ import (
 )
 
 // sources returns the sources that may have due records, in the order in which to claim from them.
-// A topic whose last claim may have left due records unclaimed needs no poll. A single poll checks
-// all other topics, so an idle pool costs one statement per round, however many topics it serves.
-// That statement also returns the held lanes. If only one topic needs checking, pollEvery decides
-// whether to poll or to claim directly.
+// A topic needs no poll if it is bloated, or if it is not held and its last claim may have left due
+// records. A single poll checks all other topics, so an idle pool costs one statement per round,
+// however many topics it serves. That statement also returns the held lanes. If only one topic
+// needs checking, pollEvery decides whether to poll or to claim directly.
 func (c *claimer) sources(ctx context.Context) (sources []source, err error) {
 	topics := c.pool.topics
 	var unknown []string
