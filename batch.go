@@ -67,6 +67,10 @@ type BatchFunc func(ctx context.Context, ds []Delivery) ([]BatchResult, error)
 // that panicked, is not split. If send returns the wrong number of results, no message counts as
 // sent.
 //
+// Isolating a message that hangs works only if send obeys its context. It takes one attempt for
+// each halving, so the last messages of a call with 1,000 wait for most of a day. If one message
+// can hang a call, keep cfg.Size small.
+//
 // Pass the transport directly to the processor. Wrapped in another transport, such as [Limit] or
 // [Mux], it sends one message at a time. Batch returns [ErrInvalid] if cfg is invalid or send is
 // nil.

@@ -26,6 +26,15 @@
 // # JSON
 //
 // Every page is also available as JSON with the header "Accept: application/json".
+// docs/dashboard.md shows how to confirm a bulk action. With more=1, it goes beyond a count that
+// stopped early.
+//
+// /search matches only whole IDs, keys and recipients unless you post words=1, which also adds
+// matches and total to the response. /messages has a total with count=1.
+//
+// Status 400 means that a filter parameter is unknown, empty or repeated, that /send-again or
+// /redact has no filter, or that blocking or no_code has a value other than 1 or true. A count that
+// times out before its first match returns 503.
 package dashboard
 
 import (

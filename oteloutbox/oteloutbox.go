@@ -59,6 +59,10 @@ type Options struct {
 	// Database distinguishes outboxes in different databases, such as the shards of an
 	// [outbox.Fleet]: with "EU", the outbox.table attribute is "EU/outbox". Each database then
 	// needs its own Telemetry. If empty, the attribute is just the table name.
+	//
+	// OpenTelemetry's SDK keeps 2,000 series for each metric, which is enough for about 285 pairs
+	// of database and topic, and alerts miss the rest. For a larger fleet, create the MeterProvider
+	// with WithCardinalityLimit, and alert on otel_metric_overflow="true".
 	Database string
 }
 

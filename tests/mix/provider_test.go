@@ -283,7 +283,7 @@ func (p *provider) checkDelivery(m *message, d outbox.Delivery) {
 	}
 }
 
-// redriveGrace is how long later messages may still pass a redriven one; see docs/ordering.md.
+// redriveGrace is how long later messages may still pass a redriven one; see OnDeadContinue.
 const redriveGrace = 4 * time.Second
 
 func (p *provider) checkOrder(m *message) {
