@@ -3,7 +3,7 @@ module github.com/gorm-outbox/outbox/pgwake
 go 1.25.0
 
 require (
-	github.com/gorm-outbox/outbox v0.0.0-20261230063628-cc783f62be74
+	github.com/gorm-outbox/outbox v0.0.0-20261230095040-415b47a6a498
 	github.com/jackc/pgx/v5 v5.13.0
 	gorm.io/gorm v1.31.2
 )
