@@ -95,11 +95,13 @@ func TestAnOutageBehindABreakerShows(t *testing.T) {
 	backdate(t, db, 30*time.Minute)
 	path := "/failures?topic=email&" + around()
 	require.False(t, green(get(t, h, path)), "while they wait")
-	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{Concurrency: 1, Topics: map[string]outbox.TopicConfig{
+	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{BatchSize: 1, Topics: map[string]outbox.TopicConfig{
 		"email": {Breaker: policy.Breaker{Failures: 1}, Transport: outboxtest.NewRecorder(outboxtest.Fail(errUnavailable))},
 	}})
 	require.NoError(t, err)
-	require.Equal(t, outbox.StoppedByHold, p.ProcessAll(t.Context()).Stopped)
+	// ProcessAll could send the next message before the failure has opened the breaker.
+	require.Equal(t, outbox.Summary{Claimed: 1, Retried: 1}, p.ProcessOnce(t.Context()))
+	require.Equal(t, outbox.Summary{Stopped: outbox.StoppedByHold}, p.ProcessAll(t.Context()))
 	exec(t, db, "DELETE FROM outbox_lanes")
 	exec(t, db, "UPDATE outbox SET due_at = created_at WHERE attempts > 0")
 	deliver(t, db, "email", "w", nil)
