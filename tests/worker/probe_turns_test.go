@@ -30,7 +30,7 @@ func TestAProcessorWhoseProbeFailedLetsAnotherTakeTheNext(t *testing.T) {
 		broken := replica(&policy.Failure{Category: policy.CategoryCredentials})
 		healthy := replica(nil)
 		rig.Enqueue(t, db, rig.Mail("a"))
-		broken.ProcessAll(t.Context()) // opens the breaker
+		require.Equal(t, outbox.StoppedByHold, broken.ProcessAll(t.Context()).Stopped, "it opens the breaker")
 		rig.Enqueue(t, db, slices.Repeat([]outbox.Message{rig.Mail("a")}, 10)...)
 		for range 2 {
 			rig.Pass(cooldown + time.Second)
