@@ -124,8 +124,7 @@ var templates = sync.OnceValue(parseTemplates)
 
 func parseTemplates() map[string]*template.Template {
 	base := template.Must(template.New("layout").Funcs(functions).
-		ParseFS(templateFiles, "templates/layout.html", "templates/parts.html",
-			"templates/summary.html"))
+		ParseFS(templateFiles, "templates/layout.html", "templates/parts/*.html"))
 	pages := map[string]*template.Template{}
 	for _, pattern := range []string{"templates/*.html", "templates/fleet/*.html"} {
 		files, _ := fs.Glob(templateFiles, pattern) // embedded

@@ -38,47 +38,6 @@ type blame struct {
 // Blame returns the input for naming the tenant that has n messages of a topic's cause.
 func (l layout) Blame(topic, tenant string, n int64) blame { return blame{topic, tenant, n, l} }
 
-// bounces describes bounced messages by the latest of them.
-type bounces struct {
-	Topic  string `json:"topic,omitempty"`
-	Count  int64  `json:"count"`
-	Capped bool   `json:"capped"` // there may be more
-
-	Latest      int64  `json:"latest"` // number of messages that the fields below are about
-	Code        string `json:"code"`   // the most frequent
-	CodeCount   int64  `json:"code_count"`
-	TenantID    string `json:"tenant_id"` // the most frequent
-	TenantCount int64  `json:"tenant_count"`
-}
-
-// latestBounces is the number of bounces that show the main code and tenant.
-const latestBounces = 100
-
-// readBounces reads the bounces among the messages of a filter. Only with count does it go on
-// counting behind the latest ones.
-func readBounces(db *gorm.DB, p outbox.Plugin, f outbox.Filter, count bool) (bounces, error) {
-	f.Report, f.Limit = outbox.ReportBounced, latestBounces
-	found, err := p.Search(db, outbox.SearchOptions{Filter: f, Count: count})
-	b := bounces{
-		Topic: f.Topic, Count: found.Total, Capped: found.TotalCapped,
-		Latest: int64(len(found.Records)),
-	}
-	codes, tenants := health.Tally{}, health.Tally{}
-	for _, r := range found.Records {
-		codes[text(r.ReportCode)]++
-		tenants[r.TenantID]++
-	}
-	if b.Latest > 0 {
-		code, tenant := codes.Sorted()[0], tenants.Sorted()[0]
-		b.Code, b.CodeCount = code.Name, code.Count
-		b.TenantID, b.TenantCount = tenant.Name, tenant.Count
-	}
-	return b, err
-}
-
-// Suspected reports whether the most frequent tenant has most of the bounces.
-func (b bounces) Suspected() bool { return b.TenantID != "" && 2*b.TenantCount > b.Latest }
-
 // diagnosis says who is behind the problems of a topic.
 type diagnosis struct {
 	suspect suspect
