@@ -29,13 +29,6 @@ func (f *Fleet) join(
 // sideBySide leaves it to a template to show the answer of each database.
 func sideBySide(page *view, _ parts) { page.Template = "fleet/" + page.Template }
 
-func (f *Fleet) searchPage(r *http.Request) (view, error) {
-	if err := f.readForm(r, View); err != nil {
-		return view{}, err
-	}
-	return f.join((*Handler).searchPage, sideBySide)(r)
-}
-
 // place says how many messages of a cause are in one database.
 type place struct {
 	Part  part
