@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/stretchr/testify/require"
@@ -36,6 +38,49 @@ func TestSearch(t *testing.T) {
 		r.exits(exitUsage, "search")
 		r.exits(exitUsage, "search", " ")
 		r.exits(exitUsage, "search", "order", "48213")
+	})
+}
+
+func TestSearchAllPrintsEveryPage(t *testing.T) {
+	each(t, func(r *rig) {
+		ids := r.enqueue(slices.Repeat([]outbox.Message{{Topic: "email", OrderingKey: "order:48213"}}, 5)...)
+		all := decode[searchResult](r.T, r.ok("search", "48213", "--all", "--limit", "2", "--json"))
+		require.Len(r, all.Records, 5)
+		for i, record := range all.Records {
+			require.Equal(r, ids[4-i], record.ID)
+			require.Equal(r, []string{"ordering_key"}, all.Matches[record.ID])
+		}
+		require.EqualValues(r, 5, all.Total)
+		require.False(r, all.TotalCapped)
+		require.Zero(r, all.Next)
+		require.Contains(r, r.exits(exitOK, "search", "99999", "--all").stderr, "retention or DeleteSent")
+	})
+}
+
+func TestOnlySearchAcceptsDates(t *testing.T) {
+	each(t, func(r *rig) {
+		ids := r.enqueue(outbox.Message{Topic: "email", IdempotencyKey: "order:48213"})
+		r.change(values{"created_at": time.Date(2026, 1, 31, 0, 30, 0, 0, time.UTC)}, ids...)
+		require.Contains(r, r.ok("search", "48213", "--enqueued-from", "2026-01-31", "--enqueued-to", "2026-02-01"), "order:")
+		require.NotContains(r, r.ok("search", "48213", "--enqueued-to", "2026-01-31"), "order:")
+		require.Contains(r, r.ok("search", "48213", "--enqueued-to", "2026-01-31T01:00:00Z"), "order:")
+		r.exits(exitUsage, "search", "48213", "--enqueued-to", "31.01.2026")
+		r.exits(exitUsage, "list", "--enqueued-to", "2026-01-31")
+	})
+}
+
+func TestSearchSetsTheRecordWithTheIDApart(t *testing.T) {
+	each(t, func(r *rig) {
+		id := fmt.Sprint(r.enqueue(outbox.Message{Topic: "email", IdempotencyKey: "another-order"})[0])
+		matches, apart, _ := strings.Cut(r.ok("search", id), "The record with this ID")
+		require.NotContains(r, matches, "another-order")
+		require.Contains(r, apart, "another-order")
+
+		r.enqueue(slices.Repeat([]outbox.Message{{Topic: "email", OrderingKey: "order:" + id}}, 2)...)
+		require.Contains(r, r.exits(exitOK, "search", id, "--limit", "1").stderr, "2 records match")
+		asJSON := decode[searchResult](r.T, r.ok("search", id, "--json"))
+		require.Equal(r, id, fmt.Sprint(asJSON.Records[0].ID))
+		require.EqualValues(r, 3, asJSON.Total)
 	})
 }
 
