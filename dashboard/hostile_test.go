@@ -51,6 +51,7 @@ func TestHostileDataAddsNothingToAPage(t *testing.T) {
 			}
 			q.Set("blocking", "1")
 			q.Set("no_code", "1")
+			q.Set("late", "1")
 			form := preview(t, h, "/cancel", url.Values{"topic": {mark}, "type": {mark}})
 			form.Set("count", "1")
 			require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/cancel", form).Code)
