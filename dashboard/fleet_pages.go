@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
 )
 
 // join returns a page about all databases. combine makes it of the page of the first that answers.
@@ -38,10 +39,16 @@ type place struct {
 // joinFailures shows each cause once, because a provider fails for all databases.
 func joinFailures(page *view, answered parts) {
 	all := failures{Query: page.Data.(failures).Query}
+	var evidence []health.Evidence
 	for _, p := range answered {
 		all.Groups = addGroups(all.Groups, p, p.Result.(failures).Groups)
 		all.Failing = addGroups(all.Failing, p, p.Result.(failures).Failing)
+		evidence = append(evidence, p.Result.(failures).evidence...)
 	}
+	if len(answered) < len(page.Parts) {
+		evidence = append(evidence, health.Evidence{Filter: evidence[0].Filter, Missing: true})
+	}
+	all.judge(evidence...)
 	page.Data = all
 }
 

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"net/url"
 	"slices"
@@ -18,6 +19,9 @@ type topicView struct {
 	Rates   []outbox.TenantRate `json:"rates"` // of its tenants
 	Tenants outbox.TenantShares `json:"tenants"`
 	Period  *period             `json:"period"`
+
+	// TenantsUnknown is set if there was no time left to count the tenants.
+	TenantsUnknown bool `json:"tenants_unknown,omitempty"`
 
 	Last    string     `json:"-"` // name of the period; empty if it has a start and an end
 	Query   url.Values `json:"-"`
@@ -67,26 +71,42 @@ func (h *Handler) topicPage(r *http.Request) (view, error) {
 // period has a problem that the page shows.
 func (h *Handler) readHistory(r *http.Request, v *topicView) (status int, err error) {
 	db, p := h.db.WithContext(r.Context()), h.options.Plugin
-	v.Tenants, err = h.tenants.of(v.Topic.Topic, func(topic string) (outbox.TenantShares, error) {
-		return p.TopTenants(db, topic)
-	})
-	if err != nil {
-		return 0, err
-	}
 	v.Query = r.URL.Query()
 	if len(only(v.Query, "from", "to")) == 0 {
 		v.Last = cmp.Or(v.Query.Get("last"), recent[0].Name)
 	}
-	read := func(topic string) (*period, error) { return v.readPeriod(db, p, topic) }
-	if v.Last == recent[0].Name {
-		v.Period, err = h.lastHours.of(v.Topic.Topic, read)
+	if v.Last == recent[0].Name { // the page refreshes itself, so it gets only a quick scan
+		v.Period, err = h.lastHours.of(v.Topic.Topic, func(topic string) (*period, error) {
+			return v.readPeriod(db, p, topic, scan{})
+		})
 	} else {
-		v.Period, err = read(v.Topic.Topic)
+		s, end := h.beginScan(r)
+		v.Period, err = v.readPeriod(db, p, v.Topic.Topic, s)
+		end()
 	}
 	if err != nil {
-		status, v.Problem, err = h.problem(r, err)
+		if status, v.Problem, err = h.problem(r, err); err != nil {
+			return 0, err
+		}
 	}
-	return status, err
+	return status, h.readTenants(r.Context(), v)
+}
+
+// readTenants adds the tenants of a topic, if most of the time that is left suffices. They are
+// counted in one statement, which can take seconds on a busy server.
+func (h *Handler) readTenants(ctx context.Context, v *topicView) (err error) {
+	deadline, _ := ctx.Deadline() // every request has one
+	limit := deadline.Add(-time.Until(deadline) / 10)
+	ctx, cancel := context.WithDeadline(ctx, limit)
+	defer cancel()
+	v.Tenants, err = h.tenants.of(v.Topic.Topic, func(topic string) (outbox.TenantShares, error) {
+		return h.options.Plugin.TopTenants(h.db.WithContext(ctx), topic)
+	})
+	if err != nil && !time.Now().Before(limit) {
+		v.Tenants, v.TenantsUnknown = outbox.TenantShares{}, true
+		return nil
+	}
+	return err
 }
 
 // recentPeriod is a period that ends now.
@@ -105,7 +125,9 @@ const (
 )
 
 // readPeriod reads the period that the query selects.
-func (v *topicView) readPeriod(db *gorm.DB, p outbox.Plugin, topic string) (*period, error) {
+func (v *topicView) readPeriod(
+	db *gorm.DB, p outbox.Plugin, topic string, s scan,
+) (*period, error) {
 	now, err := p.Now(db)
 	if err != nil {
 		return nil, err
@@ -114,11 +136,27 @@ func (v *topicView) readPeriod(db *gorm.DB, p outbox.Plugin, topic string) (*per
 	if err != nil {
 		return nil, err
 	}
-	o.Topic = topic
-	return readPeriod(db, p, o)
+	o.From, o.To = o.From.UTC(), o.To.UTC()
+	o.Topic, o.ScanFor, o.Earlier = topic, s.duration(db.Statement.Context), s.earlier
+	stats, err := p.StatsByPeriod(db, o)
+	if err != nil {
+		return nil, err
+	}
+	return newPeriod(o, stats, s), nil
+}
+
+// ContinueTopic returns the form that continues the summary of a topic, or nil.
+func (l layout) ContinueTopic() *continuation {
+	v := l.Data.(topicView)
+	q := only(v.Query, "topic", "from", "to")
+	if v.Last != "" {
+		q.Set("last", v.Last)
+	}
+	return l.continuation("topic", q, v.Period)
 }
 
 // choosePeriod returns the recent period with a name or, without one, the period of a query.
+// Its times are whole minutes.
 func choosePeriod(last string, q url.Values, now time.Time) (o outbox.PeriodOptions, err error) {
 	if last != "" {
 		i := slices.IndexFunc(recent, func(p recentPeriod) bool { return p.Name == last })

@@ -33,6 +33,8 @@ var meanings = map[policy.Category]string{
 	policy.CategoryAttemptsExhausted: "The message was due, but had no attempts left.",
 
 	"bounced": "The provider accepted the message, and then reported that it did not arrive.",
+	"reported_failed": "The provider accepted the message, and then reported that it could not " +
+		"send it.",
 	"expired": "The message expired before it could be sent.",
 	"": "The topic was paused or stopped by its breaker, no processor was running, or other " +
 		"messages came first.",

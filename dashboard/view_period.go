@@ -7,7 +7,6 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/health"
-	"gorm.io/gorm"
 )
 
 // maxRows is the number of causes and of tenants that the summary of a period has.
@@ -23,9 +22,23 @@ type period struct {
 	Causes  []periodCause  `json:"causes"`  // the largest, with all their tenants and types
 	Tenants []periodTenant `json:"tenants"` // those with most affected messages
 
+	Earlier *earlier `json:"earlier,omitempty"` // nil if the request has not asked for it
+
 	Topic    string        `json:"-"`
 	TenantID string        `json:"-"`
 	Step     time.Duration `json:"-"`
+	Lifetime bool          `json:"-"` // it has all messages of a tenant, so its times mean nothing
+
+	scan scan
+}
+
+// earlier says what happened in a period to the messages that were enqueued before it.
+type earlier struct {
+	outbox.EarlierStats
+
+	Causes []periodCause `json:"causes"` // the largest, with all their tenants and types
+
+	first time.Time // when the oldest affected message was enqueued
 }
 
 // periodCause is a cause of affected messages.
@@ -41,17 +54,12 @@ type periodTenant struct {
 	Affected int64  `json:"affected"`
 }
 
-// readPeriod reads a period. It extends it to whole minutes, so that its links select what it has
-// counted.
-func readPeriod(db *gorm.DB, p outbox.Plugin, o outbox.PeriodOptions) (*period, error) {
-	o.From, o.To = o.From.UTC().Truncate(time.Minute), roundUp(o.To.UTC(), time.Minute)
-	stats, err := p.StatsByPeriod(db, o)
-	if err != nil {
-		return nil, err
-	}
+// newPeriod returns the result of a scan for a page. The times of o must be whole minutes, so that
+// its links select what it has counted.
+func newPeriod(o outbox.PeriodOptions, stats outbox.PeriodStats, s scan) *period {
 	found := &period{
 		From: o.From, To: o.To, PeriodStats: stats, Topic: o.Topic, TenantID: o.TenantID,
-		Step: o.Step, Causes: []periodCause{}, Tenants: []periodTenant{},
+		Step: o.Step, Causes: largestCauses(o, stats.Causes), Tenants: []periodTenant{}, scan: s,
 	}
 	tenants := health.Tally{}
 	for _, g := range stats.Causes {
@@ -62,15 +70,36 @@ func readPeriod(db *gorm.DB, p outbox.Plugin, o outbox.PeriodOptions) (*period, 
 	for _, t := range firstRows(tenants.Sorted()) {
 		found.Tenants = append(found.Tenants, periodTenant{t.Name, t.Count})
 	}
-	for _, c := range firstRows(health.Causes(health.WithoutTypes(stats.Causes))) {
+	if o.Earlier {
+		found.Earlier = newEarlier(o, stats.Earlier)
+	}
+	// There can be many causes, and a period may be cached.
+	found.PeriodStats.Causes, found.PeriodStats.Earlier = nil, outbox.EarlierStats{}
+	return found
+}
+
+func newEarlier(o outbox.PeriodOptions, stats outbox.EarlierStats) *earlier {
+	e := &earlier{EarlierStats: stats, Causes: largestCauses(o, stats.Causes), first: o.From}
+	for _, g := range stats.Causes {
+		if g.First.Before(e.first) {
+			e.first = g.First
+		}
+	}
+	e.EarlierStats.Causes = nil
+	return e
+}
+
+// largestCauses joins the tenants and the types of each cause.
+func largestCauses(o outbox.PeriodOptions, groups []outbox.TenantFailures) []periodCause {
+	causes := []periodCause{}
+	for _, c := range firstRows(health.Causes(health.WithoutTypes(groups))) {
 		cause := periodCause{FailureGroup: c.FailureGroup}
 		if o.TenantID == "" {
 			cause.Suspect = c.Tenants.Suspect()
 		}
-		found.Causes = append(found.Causes, cause)
+		causes = append(causes, cause)
 	}
-	found.PeriodStats.Causes = nil // there can be many, and a period may be cached
-	return found, nil
+	return causes
 }
 
 func firstRows[T any](rows []T) []T { return rows[:min(maxRows, len(rows))] }
@@ -101,9 +130,6 @@ func (p *period) Counted() bool {
 // Charts reports whether the pages of topics can show the period. They have all tenants.
 func (p *period) Charts() bool { return p.TenantID == "" && p.To.Sub(p.From) <= maxPeriod }
 
-// Troubled reports whether an attempt has failed or a message was affected.
-func (p *period) Troubled() bool { return p.Attempts().Failed > 0 || len(p.Causes) > 0 }
-
 // Messages returns the filter for the messages of the period. The pairs are further names and
 // values.
 func (p *period) Messages(pairs ...string) url.Values {
@@ -113,38 +139,11 @@ func (p *period) Messages(pairs ...string) url.Values {
 	}
 	q.Add("topic", p.Topic)
 	q.Add("tenant", p.TenantID)
-	q.Set("from", iso(p.From))
-	q.Set("to", iso(p.To))
+	if !p.Lifetime {
+		q.Set("from", iso(p.From))
+		q.Set("to", iso(p.To))
+	}
 	return filterQuery(q)
-}
-
-// outcome is a count in the summary of a period.
-type outcome struct {
-	Label string
-	Count int64
-	Tone  string     // CSS class
-	Query url.Values // selects exactly its messages; nil if no filter does
-}
-
-// Outcomes returns the counts of the summary.
-func (p *period) Outcomes() []outcome {
-	dead := p.Messages("status", "rejected", "status", "failed", "status", "expired")
-	if p.Suppressed > 0 || p.Partial() { // the list would have suppressed messages too
-		dead = nil
-	}
-	all := []outcome{
-		{"Sent at once", p.Sent, "", nil},
-		{"Sent late or after a retry", p.Late, "warn", nil},
-		{"Still waiting", p.Waiting, "", p.Messages("status", "pending", "status", "processing")},
-		{"Dead or expired", p.Dead, "bad", dead},
-		{"Bounced", p.Bounced, "bad", p.Messages("report", "bounced")},
-	}
-	for i, o := range all {
-		if o.Count == 0 {
-			all[i].Tone, all[i].Query = "", nil
-		}
-	}
-	return all
 }
 
 // Name returns the category and the code, or what it means to have none.
@@ -163,3 +162,71 @@ type summary struct {
 
 // Summary returns the input of the template "summary".
 func (l layout) Summary(p *period) summary { return summary{p, l} }
+
+// outcome is a count in the summary of a period.
+type outcome struct {
+	Label   string
+	Count   int64
+	Partial bool   // there may be more
+	Tone    string // CSS class
+	Link    string // the list of exactly its messages; empty if no filter selects them
+}
+
+// outcome returns a count. q selects its messages, and may be nil.
+func (s summary) outcome(label string, n int64, partial bool, tone string, q url.Values) outcome {
+	o := outcome{Label: label, Count: n, Partial: partial}
+	if n > 0 {
+		o.Tone = tone
+	}
+	if n > 0 && q != nil {
+		o.Link = s.Page.With("messages", q)
+	}
+	return o
+}
+
+// Outcomes returns the counts of the messages that were enqueued in the period.
+func (s summary) Outcomes() []outcome {
+	partial := s.Partial()
+	waiting := s.Messages("status", "pending", "status", "processing")
+	dead := s.Messages("status", "rejected", "status", "failed", "status", "expired")
+	if s.Suppressed > 0 || partial { // the list would have suppressed messages too
+		dead = nil
+	}
+	return []outcome{
+		s.outcome("Sent at once", s.Sent, partial, "", nil),
+		s.outcome("Sent late or after a retry", s.Late, partial, "warn", s.Messages("late", "1")),
+		s.outcome("Still waiting", s.Waiting, partial, "", waiting),
+		s.outcome("Dead or expired", s.Dead, partial, "bad", dead),
+		s.outcome("Bounced", s.Bounced, partial, "bad", s.Messages("report", "bounced")),
+		s.outcome(
+			"Reported as failed", s.ReportedFailed, partial, "bad", s.Messages("report", "failed")),
+	}
+}
+
+// EarlierOutcomes returns the counts of the messages that were enqueued before the period.
+func (s summary) EarlierOutcomes() []outcome {
+	e := s.Earlier
+	q := s.Messages("trouble_from", iso(s.From), "trouble_to", iso(s.To))
+	q.Set("to", iso(s.From))
+	q.Del("from")
+	if e.Complete && e.first.Unix() > 0 { // spares the list a scan of the rest of the table
+		q.Set("from", iso(e.first.Truncate(time.Minute)))
+	}
+	return []outcome{
+		s.outcome("Sent on time", e.Sent, !e.Complete, "", nil),
+		s.outcome("Overdue, dead or undelivered", e.Affected, !e.Complete, "bad", q),
+	}
+}
+
+// causeListing is a list of causes in a summary.
+type causeListing struct {
+	summary
+	Label  string
+	Rows   []periodCause
+	Capped bool // the counts may be too low
+}
+
+// Listing returns the input of the template "periodCauses".
+func (s summary) Listing(label string, rows []periodCause, capped bool) causeListing {
+	return causeListing{s, label, rows, capped}
+}

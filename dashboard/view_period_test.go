@@ -38,6 +38,12 @@ func recoverFromOutage(t *testing.T, db *gorm.DB, n int, tenant string) {
 	deliver(t, db, "email", "w", nil)
 }
 
+// sendOne sends an email of a tenant at its first attempt.
+func sendOne(t *testing.T, db *gorm.DB, tenant string) {
+	enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: tenant})
+	deliver(t, db, "email", "w", nil)
+}
+
 // around returns the parameters of Failures for the two hours around now.
 func around() string {
 	return "ended_from=" + iso(time.Now().Add(-time.Hour)) + "&ended_to=" + iso(time.Now().Add(time.Hour))
@@ -69,6 +75,8 @@ func TestFailuresOfAPeriodAreGreenOnlyIfNothingFailed(t *testing.T) {
 	require.False(t, green(page), "nothing is known")
 	require.Contains(t, pageText(page), "There is no data on attempts.")
 	countSince(t, db, time.Now().Add(-day))
+	require.False(t, green(get(t, h, path)), "there is no message")
+	sendOne(t, db, "acme")
 	require.True(t, green(get(t, h, path)))
 
 	enqueue(t, db, 2, outbox.Message{Topic: "email", TenantID: "acme"})
@@ -193,9 +201,11 @@ func TestAConfinedUserSeesOnlyTheirOwnPeriod(t *testing.T) {
 	}})
 	recoverFromOutage(t, db, 7, "globex")
 	path := "/failures?topic=email&tenant=acme&" + around()
+	require.False(t, green(get(t, h, path)), "the messages of others are no evidence")
+	sendOne(t, db, "acme")
 	require.True(t, green(get(t, h, path)))
 	recoverFromOutage(t, db, 2, "acme")
-	exec(t, db, "UPDATE outbox SET created_at = '2020-01-01 00:00:00.000+00:00' WHERE id <= 8")
+	exec(t, db, "UPDATE outbox SET created_at = '2020-01-01 00:00:00.000+00:00' WHERE id <= 9")
 	page := get(t, h, path)
 	require.Contains(t, pageText(page), "2 attempts failed in this period", "also of an older message")
 	require.NotContains(t, pageText(page), "Show the chart")
@@ -217,7 +227,9 @@ func TestAFleetShowsThePeriodOfEachDatabase(t *testing.T) {
 		countSince(t, db, time.Now().Add(-day))
 	}
 	path := "/failures?topic=email&" + around()
-	require.True(t, green(get(t, fleet, path)))
+	require.False(t, green(get(t, fleet, path)), "there is no message")
+	sendOne(t, eu, "acme")
+	require.True(t, green(get(t, fleet, path)), "a tenant may be in only one database")
 	recoverFromOutage(t, other, 2, "acme")
 	page := get(t, fleet, path)
 	require.False(t, green(page))
@@ -225,6 +237,7 @@ func TestAFleetShowsThePeriodOfEachDatabase(t *testing.T) {
 	require.Contains(t, pageText(page), "2 attempts failed in this period in "+shard)
 	require.NoError(t, other.Migrator().DropTable("outbox"))
 	require.False(t, green(get(t, fleet, path)), "a database is missing")
+	require.Contains(t, pageText(get(t, fleet, path)), "Unknown A database did not answer.")
 }
 
 // breakEndpoint makes webhooks of tenants wait for a retry since some minutes.

@@ -1,0 +1,85 @@
+package dashboard
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// earlierSpan is how far before a period its summary looks for sent messages.
+const earlierSpan = 2 * week
+
+// scan says how much a request may read for the summary of a period. A page first shows a quick
+// one. If that is partial, it asks once more, with the parameter long.
+type scan struct {
+	earlier bool // it also reads the messages that were enqueued before the period
+	asked   bool // the request wants to be long
+	long    bool // and the Handler had room for it
+}
+
+// beginScan returns the scan of a request for a page that does not refresh itself. The caller must
+// call end when it has read the summary.
+func (h *Handler) beginScan(r *http.Request) (s scan, end func()) {
+	if isRefresh(r) {
+		return s, func() {}
+	}
+	q := r.URL.Query()
+	s.earlier = wantsMore(r, q, "long")
+	s.asked, _ = strconv.ParseBool(q.Get("long"))
+	if s.long = s.asked && h.long.begin(); s.long {
+		return s, h.long.end
+	}
+	return s, func() {}
+}
+
+// duration returns the ScanFor of a summary that begins now. A long one leaves time for its last
+// step and for the page.
+func (s scan) duration(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok && s.long {
+		return max(0, time.Until(deadline)*4/5)
+	}
+	return 0
+}
+
+// Unfinished reports whether the scan has left out messages that it was meant to read.
+func (p *period) Unfinished() bool { return p.Partial() || p.Earlier != nil && !p.Earlier.Complete }
+
+// continuation is the form that asks for a long scan.
+type continuation struct {
+	Action string
+	Query  url.Values
+	Busy   bool // the Handler has refused it, so only the user may ask again
+}
+
+// continuation returns the form that continues some periods of a page, or nil if that would not
+// help. Periods may be nil.
+func (l layout) continuation(path string, q url.Values, periods ...*period) *continuation {
+	for _, p := range periods {
+		if p != nil && p.Unfinished() && p.scan.earlier && !p.scan.long {
+			return &continuation{Action: l.URL(path), Query: q, Busy: p.scan.asked}
+		}
+	}
+	return nil
+}
+
+// Older returns the URL of the part that the summary has not reached, as a period of its own. It is
+// empty if the page can still continue by itself, or if that part is the whole period.
+func (s summary) Older() string {
+	from, to := s.From, roundUp(s.Since, time.Minute)
+	switch {
+	case !s.Unfinished() || s.scan.earlier && !s.scan.long:
+		return ""
+	case !s.Partial():
+		from, to = s.From.Add(-earlierSpan), s.From
+	case !to.Before(s.To):
+		return ""
+	case s.Lifetime:
+		from = to.Add(-week)
+	case s.Page.Template == "topic":
+		return s.Page.URL("topic", "topic", s.Topic, "from", iso(from), "to", iso(to)) + "#period"
+	}
+	return s.Page.URL("failures",
+		"topic", s.Topic, "tenant", s.TenantID, "ended_from", iso(from), "ended_to", iso(to))
+}
