@@ -18,8 +18,8 @@ type Evidence struct {
 
 	// Summed is what Stats covers, in whole minutes. Its To is zero if nothing was summed up.
 	Summed outbox.PeriodOptions
-	Stats  outbox.PeriodStats
-	Now    time.Time // the database's time
+	Stats  outbox.PeriodStats // the summary
+	Now    time.Time          // the database's time
 }
 
 // HasPeriod reports whether the filter has a time of the failure.

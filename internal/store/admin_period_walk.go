@@ -12,6 +12,10 @@ import (
 	"gorm.io/gorm"
 )
 
+// periodFirst is the number of IDs in the first and in the smallest step of a summary. A busy
+// server can take seconds for the larger first step of a search.
+const periodFirst = searchFirst / 10
+
 // shareOfContext returns the time at which a share of the time that the handle's context has left
 // will have passed. It is zero if the context has no deadline.
 func shareOfContext(db *gorm.DB, share float64) time.Time {
@@ -43,7 +47,7 @@ func within(db *gorm.DB, limit time.Time, read func(db *gorm.DB) error) (inTime 
 func (p *periodCount) walk(
 	db *gorm.DB, w *idWalk, read func(db *gorm.DB, ids condition) error,
 ) error {
-	w.span = w.least // a busy server can take seconds for the first step of a search
+	w.span, w.least = periodFirst, periodFirst
 	var unread int64
 	inTime, err := within(db, p.limit, func(db *gorm.DB) error {
 		return w.each(func(ids condition) (enough bool, err error) {
