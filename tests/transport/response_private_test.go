@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -133,5 +134,33 @@ func TestIncludeResponseRemovesWhatTheApplicationsClientAdds(t *testing.T) {
 				require.NotContains(t, stored, "Zq8")
 			})
 		}
+	}
+}
+
+func TestIncludeResponseKeepsOnlyTheStatusOfABatch(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		request, _ := io.ReadAll(r.Body)
+		w.WriteHeader(http.StatusBadGateway)
+		fmt.Fprintf(w, "cannot forward %s", request)
+	})
+	for name, c := range map[string]struct {
+		transport  string
+		recipients []string
+	}{
+		"resend":   {"resend", []string{"ana@example.test", "bob@example.test"}},
+		"whatsapp": {"whatsapp queue", []string{"+12025550100", "+12025550101"}},
+		// The request has one message, but its failure is that of the whole call.
+		"whatsapp, one left out": {"whatsapp queue", []string{"+12025550100", "nobody"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			transport, _ := httpTransports[c.transport](t, server, server.Client().Transport)
+			const status = "HTTP 502 for a batch, whose response is not kept"
+			texts := storedTexts(t, transport, c.recipients...)
+			require.NotContains(t, texts[1], c.recipients[0])
+			require.Equal(t, status, texts[0])
+
+			alone := storedTexts(t, transport, c.recipients[0])[0]
+			require.Contains(t, alone, c.recipients[0], "a message that is alone keeps its response")
+		})
 	}
 }
