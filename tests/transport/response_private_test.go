@@ -164,3 +164,19 @@ func TestIncludeResponseKeepsOnlyTheStatusOfABatch(t *testing.T) {
 		})
 	}
 }
+
+func TestIncludeResponseKeepsTheTextOfAnErrorPage(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprintf(w, "<!DOCTYPE html><html><head><style>%s</style><title>Access denied</title></head>"+
+			"<body><h1>Error 1020</h1><p>Your address is blocked.</p></body></html>",
+			strings.Repeat("p { margin: 0 }\n", 500))
+	})
+	for name, start := range httpTransports {
+		t.Run(name, func(t *testing.T) {
+			transport, recipient := start(t, server, server.Client().Transport)
+			require.Equal(t, []string{"HTTP 403 Access denied Error 1020 Your address is blocked."},
+				storedTexts(t, transport, recipient))
+		})
+	}
+}
