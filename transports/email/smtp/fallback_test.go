@@ -195,3 +195,16 @@ func TestASlowServerKeepsTheWholeAttempt(t *testing.T) {
 		})
 	}
 }
+
+func TestARetryLeavesAServerThatFindsNoDomain(t *testing.T) {
+	server := startServer(t, false, nil)
+	server.set(func() { server.onRcpt = reply("450 4.1.2") })
+	sender := email.Fallback(plainSender(t, server.port), &spare{})
+	_, err := sender.Send(t.Context(), numbered(0))
+	require.Error(t, err, "one reply may be due to the recipient")
+	retry := numbered(1)
+	retry.Attempt = 2
+	id, err := sender.Send(t.Context(), retry)
+	require.NoError(t, err)
+	require.Equal(t, "spare", id)
+}
