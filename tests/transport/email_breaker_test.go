@@ -94,3 +94,18 @@ func TestNewEmailsWhoseDomainsAreAllUnknownOpenTheBreaker(t *testing.T) {
 	q.send("good")
 	require.Equal(t, 1, q.Count("recipient LIKE 'good@%' AND status = 'pending' AND attempts = 0"))
 }
+
+func TestFullMailboxesDoNotOpenTheBreaker(t *testing.T) {
+	for _, refusal := range []string{"552 5.2.2 Over quota", "550 Mailbox is full", "450 Mailbox is full"} {
+		t.Run(refusal, func(t *testing.T) {
+			q := newQuietTopic(t, "RCPT", refusal)
+			q.send("bad1")
+			q.retry(3)
+			q.send("bad2")
+			q.retry(3)
+			q.send("good")
+			require.Equal(t, 1, q.Count("status = 'sent'"))
+			require.Equal(t, 2, q.Count("status = 'pending' AND last_error_category <> 'credentials'"))
+		})
+	}
+}
