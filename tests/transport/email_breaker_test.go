@@ -109,3 +109,12 @@ func TestFullMailboxesDoNotOpenTheBreaker(t *testing.T) {
 		})
 	}
 }
+
+func TestAMalformedHeaderDoesNotOpenTheBreaker(t *testing.T) {
+	q := newQuietTopic(t, ".", "550 header syntax")
+	q.send("bad")
+	q.retry(3)
+	q.send("good")
+	require.Equal(t, 1, q.Count("status = 'sent'"))
+	require.Equal(t, 1, q.Count("status = 'rejected' AND last_error_category = 'rejected' AND attempts = 1"))
+}
