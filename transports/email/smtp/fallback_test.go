@@ -208,3 +208,59 @@ func TestARetryLeavesAServerThatFindsNoDomain(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "spare", id)
 }
+
+// sendAtOnce sends several emails at the same time, and counts them by their ID and how long they
+// took.
+func sendAtOnce(t *testing.T, sender email.Sender, emails int) map[string]int {
+	var mu sync.Mutex
+	var senders sync.WaitGroup
+	counts := map[string]int{}
+	for range emails {
+		senders.Go(func() {
+			began := time.Now()
+			id, err := sendInTime(sender, mail())
+			assert.NoError(t, err)
+			if id != "spare" {
+				id = "first"
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			counts[id+" after "+time.Since(began).String()]++
+		})
+	}
+	senders.Wait()
+	return counts
+}
+
+func TestOneEmailAtATimeProbesASilentServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var repaired atomic.Bool
+		var second spare
+		sender := email.Fallback(piped(t, smtp.Config{}, func(s script) {
+			if !repaired.Load() {
+				s.silence()
+			} else if s.upTo(end) {
+				s.say("250 ok")
+			}
+		}), &second)
+		require.Equal(t, map[string]int{"spare after 4s": 1}, sendAtOnce(t, sender, 1))
+		probed := map[string]int{"spare after 4s": 1, "spare after 0s": 9}
+		require.Equal(t, probed, sendAtOnce(t, sender, 10))
+
+		var probe sync.WaitGroup
+		probe.Go(func() { sendAtOnce(t, sender, 1) })
+		synctest.Wait()
+		unknown := mail()
+		unknown.UnknownSince = time.Now()
+		_, err := sendInTime(sender, unknown)
+		probe.Wait()
+		require.Equal(t, policy.CategoryTimeout, policy.FailureOf(err).Category)
+		require.Equal(t, attempt, time.Since(unknown.UnknownSince), "it waits for the first server")
+		require.EqualValues(t, 12, second.Load(), "and does not go to the second")
+		require.Equal(t, probed, sendAtOnce(t, sender, 10), "the server still counts as silent")
+
+		repaired.Store(true)
+		require.Equal(t, map[string]int{"first after 0s": 1}, sendAtOnce(t, sender, 1))
+		require.Equal(t, map[string]int{"first after 0s": 10}, sendAtOnce(t, sender, 10))
+	})
+}
