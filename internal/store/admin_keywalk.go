@@ -11,8 +11,12 @@ import (
 // keysFirst is the number of keys in the first range of a walk over the index of idempotency keys.
 const keysFirst = 100
 
-// keysMost is the largest number of keys in a range, which bounds the matches that are in memory.
-const keysMost = 50_000
+// keysMost returns the largest number of keys in a range, which bounds the matches that are in
+// memory. By default, Vitess refuses a query for which a shard returns more than 10,000 rows.
+func (s *Store) keysMost() int64 {
+	_, onVitess := s.engine.(vitess)
+	return when[int64](onVitess || s.unsharded, 5000, 50_000)
+}
 
 // KeySearch is a search for a word in the index of idempotency keys.
 type KeySearch struct {
@@ -90,7 +94,7 @@ func (s *Store) nextKeys(db *gorm.DB, w *keyWalk, search KeySearch) ([]tenantKey
 		}
 		return err
 	})
-	w.span = min(max(nextSpan(w.span, time.Since(began)), keysFirst), keysMost)
+	w.span = min(max(nextSpan(w.span, time.Since(began)), keysFirst), s.keysMost())
 	return matches, err
 }
 

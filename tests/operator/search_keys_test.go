@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,7 +18,7 @@ import (
 )
 
 // inVirtualTime runs a test on each engine, with a clock that stands still during queries.
-func inVirtualTime(t *testing.T, test func(t *testing.T, db *gorm.DB)) {
+func inVirtualTime(t *testing.T, plugin outbox.Plugin, test func(t *testing.T, db *gorm.DB)) {
 	for name, dialector := range map[string]func(testing.TB) gorm.Dialector{
 		"postgres": rig.Postgres, "mysql": rig.MySQL, "mariadb": rig.MariaDB, "sqlite": rig.SQLite,
 	} {
@@ -25,7 +26,9 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, db *gorm.DB)) {
 			d, now := dialector(t), time.Now()
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(now))
-				test(t, withOutbox(t, d))
+				db := rig.OpenGorm(t, d, gorm.Config{})
+				require.NoError(t, db.Use(plugin))
+				test(t, db)
 			})
 		})
 	}
@@ -34,7 +37,7 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, db *gorm.DB)) {
 // stoppingEarly returns a search whose scan runs out of time after the newest records. It enqueues
 // these, and lets a day pass. Examining their payloads takes a second.
 func stoppingEarly(t *testing.T, db *gorm.DB, text string, f outbox.Filter) outbox.SearchOptions {
-	newer := outbox.Message{Topic: "email", TenantID: f.TenantID}
+	newer := outbox.Message{Topic: "email", TenantID: cmp.Or(f.TenantID, "1")}
 	rig.Enqueue(t, db, slices.Repeat([]outbox.Message{newer}, 250)...)
 	newer.Payload = text
 	rig.Enqueue(t, db, newer)
@@ -58,7 +61,7 @@ func idsOf(records []outbox.Record) (ids []int64) {
 // Every key has the word, so a range that is skipped or read twice shows. The tenants are smaller
 // and larger than the first ranges.
 func TestTheFirstPageHasOldKeysOfEveryTenant(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, db *gorm.DB) {
+	inVirtualTime(t, outbox.Plugin{}, func(t *testing.T, db *gorm.DB) {
 		var want []int64
 		for i, keys := range []int{1, 99, 1, 850, 2, 40} {
 			var messages []outbox.Message
@@ -90,8 +93,24 @@ func TestTheFirstPageHasOldKeysOfEveryTenant(t *testing.T) {
 	})
 }
 
+// As a number, 10 comes after 9. As the text that the walk reads, it would come before.
+func TestOldKeysAreFoundWithNumbersAsTenants(t *testing.T) {
+	plugin := outbox.Plugin{Tenant: outbox.TenantColumn{Name: "tenant", Type: "bigint"}}
+	inVirtualTime(t, plugin, func(t *testing.T, db *gorm.DB) {
+		var messages []outbox.Message
+		for n := range 990 {
+			messages = append(messages, rig.Keyed("paid", fmt.Sprint(1+n%11), fmt.Sprint("order:48213:", n)))
+		}
+		rig.Enqueue(t, db, messages...)
+		found, err := outbox.Search(db, stoppingEarly(t, db, "48213", outbox.Filter{Limit: 1000}))
+		require.NoError(t, err)
+		require.Len(t, found.Records, len(messages))
+		require.Greater(t, found.Next.ID, found.Records[0].ID)
+	})
+}
+
 func TestOtherKeysDoNotCrowdOutThoseOfTheFilter(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, db *gorm.DB) {
+	inVirtualTime(t, outbox.Plugin{}, func(t *testing.T, db *gorm.DB) {
 		var others []outbox.Message
 		for n := range 300 {
 			otherTopic := rig.Keyed("paid", "globex", fmt.Sprint("a:48213:", n))
