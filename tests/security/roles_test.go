@@ -117,3 +117,33 @@ func requireNoFurtherPrivileges(t *testing.T, app, worker, hooks, operator *gorm
 	_, err := outbox.List(operator, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
 	require.ErrorContains(t, err, "42501")
 }
+
+func TestFairNeedsNoCatalog(t *testing.T) {
+	for name, layout := range map[string]string{"plain": "SELECT 1", "partitioned": partitionByTenant} {
+		t.Run(name, func(t *testing.T) {
+			r, _ := withRoles(t, outbox.Plugin{Fair: true}, "shop")
+			r.Enqueue(3, rig.Mail("welcome"))
+			r.Exec(layout)
+			service, _, _ := grants(t)
+			r.Exec(service)
+			shop := r.Open(func(c *pgx.ConnConfig) { c.User = "shop" })
+			r.Exec("REVOKE SELECT ON pg_class, pg_inherits, pg_partitioned_table FROM PUBLIC")
+			require.ErrorContains(t, shop.Exec("SELECT 1 FROM pg_class").Error, "42501")
+
+			summary := r.Processor(shop, outbox.ProcessorConfig{Transports: rig.Only(rig.Accept)}).
+				ProcessAll(t.Context())
+
+			require.Empty(t, summary.LastError)
+			require.Equal(t, 3, r.Count("status = 'sent'"))
+		})
+	}
+}
+
+const partitionByTenant = `DO $$ BEGIN
+	CREATE TABLE parted (LIKE outbox, PRIMARY KEY (id, tenant_id)) PARTITION BY HASH (tenant_id);
+	CREATE TABLE outbox_0 PARTITION OF parted FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+	CREATE TABLE outbox_1 PARTITION OF parted FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+	INSERT INTO parted SELECT * FROM outbox;
+	DROP TABLE outbox;
+	ALTER TABLE parted RENAME TO outbox;
+END $$`
