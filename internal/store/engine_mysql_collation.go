@@ -67,15 +67,19 @@ func describeCollations(found collations, records string) []string {
 			"message IDs that differ only in case count as one; for each such table, run: "+
 			mysqlConvertBack, strings.Join(converted, ", "), converted[0])}
 	}
-	// The server cannot compare columns with different binary collations.
 	original := func(c string) bool { return c == "utf8mb4_0900_bin" || c == "utf8mb4_nopad_bin" }
 	converted = found.tablesWith(func(c string) bool { return !original(c) })
-	if len(converted) > 0 && len(found.tablesWith(original)) > 0 {
-		return []string{fmt.Sprintf("the collation of %s differs from that of the outbox's other "+
-			"tables, so delivery can stop with error 1267; for each such table, run: "+
-			mysqlConvertBack, strings.Join(converted, ", "), converted[0])}
+	if len(converted) == 0 {
+		return nil
 	}
-	return nil
+	problem := "ignores trailing spaces, so a message is dropped as a duplicate if its key " +
+		"differs only by those"
+	if len(found.tablesWith(original)) > 0 { // the server cannot compare different binary collations
+		problem = "differs from that of the outbox's other tables, so delivery can stop with " +
+			"error 1267"
+	}
+	return []string{fmt.Sprintf("the collation of %s %s; for each such table, run: "+
+		mysqlConvertBack, strings.Join(converted, ", "), problem, converted[0])}
 }
 
 // otherCollations returns the collations of the tables other than that of the records.

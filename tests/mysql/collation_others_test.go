@@ -93,6 +93,12 @@ func TestTablesWithDifferentBinaryCollationsAreReported(t *testing.T) {
 			require.Empty(t, start())
 		}
 		convert("", "_processed", "_lanes", "_minutes", "_operations", "_workers", "_handlers")
-		require.Empty(t, start(), "tables that were all converted work together")
+		logged := start()
+		require.Equal(t, 1, strings.Count(logged, "WARN"), logged)
+		require.Contains(t, logged, "ignores trailing spaces")
+		require.Contains(t, logged, "run: ALTER TABLE outbox CONVERT TO")
+		receipts := rig.Enqueue(t, db, outbox.Message{Topic: "email", IdempotencyKey: "order:7"})
+		receipts = append(receipts, rig.Enqueue(t, db, outbox.Message{Topic: "email", IdempotencyKey: "order:7 "})...)
+		require.Equal(t, receipts[0].ID, receipts[1].ID, "the warning must be true")
 	})
 }
