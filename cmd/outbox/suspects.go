@@ -25,9 +25,9 @@ func (c *call) noteSuspects(db *gorm.DB, f outbox.Filter, lists []failuresList) 
 			f.All, state = false, "waiting"
 			f.Statuses = []outbox.Status{outbox.StatusPending, outbox.StatusProcessing}
 		}
-		groups, _ := c.plugin.FailuresByTenant(db, f)
-		for _, cause := range health.Causes(groups) {
-			c.noteSuspect(cause, state)
+		causes, _ := c.plugin.FailuresByCause(db, f)
+		for _, cause := range causes {
+			c.noteSuspect(health.CauseOf(cause), state)
 		}
 	}
 }
