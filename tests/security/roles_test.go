@@ -122,7 +122,7 @@ func TestFairNeedsNoCatalog(t *testing.T) {
 	for name, layout := range map[string]string{"plain": "SELECT 1", "partitioned": partitionByTenant} {
 		t.Run(name, func(t *testing.T) {
 			r, _ := withRoles(t, outbox.Plugin{Fair: true}, "shop")
-			r.Enqueue(3, rig.Mail("welcome"))
+			r.Enqueue(3, outbox.Message{Topic: rig.Orders})
 			r.Exec(layout)
 			service, _, _ := grants(t)
 			r.Exec(service)
@@ -146,4 +146,5 @@ const partitionByTenant = `DO $$ BEGIN
 	INSERT INTO parted SELECT * FROM outbox;
 	DROP TABLE outbox;
 	ALTER TABLE parted RENAME TO outbox;
+	CREATE SEQUENCE outbox_id_seq OWNED BY outbox.id;
 END $$`
