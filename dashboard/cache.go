@@ -9,6 +9,8 @@ import (
 // cache keeps a result for each topic that somebody looks at. Reading one can take a large part of
 // a second, so it happens so rarely that it fills a twentieth of the time.
 type cache[T any] struct {
+	keep time.Duration // how long a result is kept at least; zero: as long as the statistics
+
 	mu     sync.Mutex
 	topics map[string]cached[T]
 }
@@ -35,6 +37,6 @@ func (c *cache[T]) of(topic string, read func(topic string) (T, error)) (T, erro
 	if c.topics == nil {
 		c.topics = map[string]cached[T]{}
 	}
-	c.topics[topic] = cached[T]{value, time.Now().Add(fresh + 20*time.Since(began))}
+	c.topics[topic] = cached[T]{value, time.Now().Add(max(c.keep, fresh) + 20*time.Since(began))}
 	return value, nil
 }

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"path"
 	"strings"
+
+	"github.com/gorm-outbox/outbox/internal/health"
 )
 
 // maxForm limits the size of a form, which may contain the ids of many records.
@@ -18,6 +20,8 @@ type site struct {
 	mux      *http.ServeMux
 	protect  *http.CrossOriginProtection
 	database string // its name in a Fleet; empty: it is in none
+	// sample returns the newest attempted records of a topic in the site's databases.
+	sample func(ctx context.Context, topic string) (*health.Sample, error)
 }
 
 // init validates the options and sets their defaults.

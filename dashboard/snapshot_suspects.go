@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"context"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -33,10 +34,50 @@ type blame struct {
 	Topic, TenantID string
 	Count           int64
 	Page            layout
+
+	reports bool // the messages were sent, and then reported as bounced or failed
 }
 
 // Blame returns the input for naming the tenant that has n messages of a topic's cause.
-func (l layout) Blame(topic, tenant string, n int64) blame { return blame{topic, tenant, n, l} }
+func (l layout) Blame(topic, tenant string, n int64) blame {
+	return blame{Topic: topic, TenantID: tenant, Count: n, Page: l}
+}
+
+// For returns the blame for the messages with a category.
+func (b blame) For(category string) blame {
+	b.reports = category == "bounced" || category == "reported_failed"
+	return b
+}
+
+// Advised reports whether the page advises a pause of the tenant. The evidence is read only here,
+// because most pages name no tenant, and neither scripts nor mere viewers get advice.
+func (b blame) Advised() bool {
+	if !b.Page.May(Pause, b.Topic, b.TenantID) {
+		return false
+	}
+	sample, err := b.Page.site.sample(b.Page.request.Context(), b.Topic)
+	return err == nil && sample.Blames(b.TenantID, b.reports)
+}
+
+// readSample returns the newest attempted records of a topic, which are kept like a diagnosis.
+func (h *Handler) readSample(ctx context.Context, topic string) (*health.Sample, error) {
+	return h.samples.of(topic, func(topic string) (*health.Sample, error) {
+		return health.ReadSample(h.db.WithContext(ctx), h.options.Plugin, topic)
+	})
+}
+
+// readSample joins the samples of all databases.
+func (f *Fleet) readSample(ctx context.Context, topic string) (*health.Sample, error) {
+	all := health.NewSample()
+	for _, h := range f.databases {
+		sample, err := h.readSample(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		all.Add(sample)
+	}
+	return all, nil
+}
 
 // diagnosis says who is behind the problems of a topic.
 type diagnosis struct {
@@ -84,7 +125,7 @@ func (d *diagnosis) read(db *gorm.DB, p outbox.Plugin, topic string, lanes []out
 	}
 	if d.symptoms.bouncing {
 		f := outbox.Filter{Topic: topic, EnqueuedFrom: time.Now().Add(-time.Hour)}
-		d.bounces, _ = readBounces(db, p, f, false)
+		d.bounces, _ = readBounces(db, p, f)
 	}
 }
 

@@ -251,6 +251,8 @@ func breakEndpoint(t *testing.T, db *gorm.DB, tenants map[string]int) {
 
 func TestTheTenantWithMostOfACauseIsNamed(t *testing.T) {
 	h, db := open(t, Options{})
+	enqueue(t, db, 6, outbox.Message{Topic: "webhook", TenantID: "acme"})
+	deliver(t, db, "webhook", "w", nil)
 	breakEndpoint(t, db, map[string]int{"globex": 12, "acme": 6})
 	for _, path := range []string{"/", "/failures", "/topic?topic=webhook"} {
 		require.Contains(t, pageText(get(t, h, path)), "12 of them for globex", path)

@@ -97,10 +97,14 @@ func TestNotesNameTheTenantWithMostOfACause(t *testing.T) {
 		require.Contains(r, got.stderr, waiting)
 		require.Contains(r, got.stderr, `5 messages dead with credentials 401, 5 of them for in\x1bitech`)
 		require.NotContains(r, got.stdout, "globex")
+		require.NotContains(r, got.stderr, "pause", "all tenants fail")
 		got = r.exits(exitRemains, "stats", "--check")
 		require.Contains(r, got.stderr, waiting)
 		require.NotContains(r, got.stdout, "globex")
 		require.Empty(r, r.exits(exitOK, "failures", "--tenant", "globex").stderr)
 		require.Empty(r, r.exits(exitOK, "failures", "--json").stderr)
+
+		r.change(sent(), of("acme", 20)...)
+		require.Contains(r, r.exits(exitOK, "failures").stderr, waiting+`; see "outbox pause --help"`)
 	})
 }

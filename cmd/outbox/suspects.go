@@ -27,7 +27,7 @@ func (c *call) noteSuspects(db *gorm.DB, f outbox.Filter, lists []failuresList) 
 		}
 		causes, _ := c.plugin.FailuresByCause(db, f)
 		for _, cause := range causes {
-			c.noteSuspect(health.CauseOf(cause), state)
+			c.noteSuspect(db, health.CauseOf(cause), state)
 		}
 	}
 }
@@ -44,14 +44,23 @@ func (c *call) noteMainSuspect(db *gorm.DB, t outbox.TopicStats, outage bool) {
 	}
 	lanes, _ := c.plugin.Lanes(db)
 	cause, _ := health.MainCause(db, c.plugin, t.Topic, rejected, lanes)
-	c.noteSuspect(cause, state)
+	c.noteSuspect(db, cause, state)
 }
 
-func (c *call) noteSuspect(cause health.Cause, state string) {
-	if suspect := cause.Tenants.Suspect(); suspect.Count > 0 {
-		c.note(`%s: %s messages %s with %s, %d of them for %s; see "outbox pause --help"`,
-			clean(strings.TrimSpace(cause.Topic+" "+cause.Type)), count(cause.Count, cause.Capped),
-			state, clean(strings.TrimSpace(cause.Category+" "+cause.Code)),
-			suspect.Count, clean(suspect.Name))
+// noteSuspect names the tenant that has most of a cause. It advises a pause only if the other
+// tenants are doing better.
+func (c *call) noteSuspect(db *gorm.DB, cause health.Cause, state string) {
+	suspect := cause.Tenants.Suspect()
+	if suspect.Count == 0 {
+		return
 	}
+	advice := ""
+	sample, err := health.ReadSample(db, c.plugin, cause.Topic)
+	if err == nil && sample.Blames(suspect.Name, false) {
+		advice = `; see "outbox pause --help"`
+	}
+	c.note("%s: %s messages %s with %s, %d of them for %s%s",
+		clean(strings.TrimSpace(cause.Topic+" "+cause.Type)), count(cause.Count, cause.Capped),
+		state, clean(strings.TrimSpace(cause.Category+" "+cause.Code)),
+		suspect.Count, clean(suspect.Name), advice)
 }

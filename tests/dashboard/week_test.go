@@ -119,6 +119,7 @@ func (w week) nightlyOutage() {
 }
 
 func (w week) brokenEndpoint() {
+	w.send(5, func(int) outbox.Message { return outbox.Message{Topic: "webhook", TenantID: "hooli"} }, nil)
 	first := w.send(31, func(i int) outbox.Message {
 		m := outbox.Message{Topic: "webhook", Type: "order.paid", TenantID: brokenTenant}
 		if i == 0 {
