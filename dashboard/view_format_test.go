@@ -113,7 +113,8 @@ func TestSamplesAreBounded(t *testing.T) {
 	require.LessOrEqual(t, len(s.history()), int(chartSpan/sampleInterval)+1)
 }
 
-// The pages work without the script. It has to stay small enough to be read.
+// The pages work without the scripts. Each has to stay small enough to be read.
 func TestScriptIsShort(t *testing.T) {
+	require.Less(t, strings.Count(string(assets["page.js"].content), "\n"), 150)
 	require.Less(t, strings.Count(string(assets["live.js"].content), "\n"), 150)
 }
