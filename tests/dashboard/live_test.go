@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"net/http"
+	"net/url"
 	"testing"
 
 	"github.com/chromedp/chromedp/kb"
@@ -84,6 +85,29 @@ func TestTimesAreTypedAsShown(t *testing.T) {
 	require.Equal(t, "2026-03-01T14:01", browser.Eval[string](page, `document.querySelector("[name=from]").value`))
 	page.Click("Sent")
 	require.Contains(t, page.URL(), "from=2026-03-01T08%3A16%3A00Z", "links keep the time")
+}
+
+// TestTimesSurviveAChangeOfTheClocks shows times around both changes in Berlin, and submits them.
+func TestTimesSurviveAChangeOfTheClocks(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	home := serve(t, rig.New(t).DB, dashboard.Options{})
+	page := chromium.Open(t)
+	page.TimeZone("Europe/Berlin")
+	for _, c := range []struct{ utc, local, zone string }{
+		{"2026-03-29T00:30:00Z", "2026-03-29T01:30", "GMT+1"},
+		{"2026-03-29T01:30:00Z", "2026-03-29T03:30", "GMT+2"},
+		{"2026-10-24T23:30:00Z", "2026-10-25T01:30", "GMT+2"},
+		{"2026-10-25T00:30:00Z", "2026-10-25T02:30", "GMT+2"},
+		{"2026-10-25T01:30:00Z", "2026-10-25T02:30", "GMT+1"},
+	} {
+		page.Visit(home + "messages?from=" + c.utc)
+		const field = `document.querySelector("[name=from]")`
+		require.Equal(t, c.local, browser.Eval[string](page, field+".value"), c.utc)
+		require.Contains(t, browser.Eval[string](page, field+".labels[0].textContent"), c.zone, c.utc)
+		page.Click("Filter")
+		require.Contains(t, page.URL(), "from="+url.QueryEscape(c.utc))
+	}
 }
 
 // TestMessagesDisappear opens messages and lanes that others have changed since the page was loaded.
