@@ -45,6 +45,7 @@ type bar struct {
 	SentPath, FailedPath, AffectedPath string
 	NoAttempts, NoMessages             bool       // no data, as opposed to zero
 	Label                              bool       // the axis shows its time
+	NearEnd                            bool       // on a narrow screen, a label has no room
 	Query                              url.Values // of its own page; nil if it is the only bar
 }
 
@@ -63,12 +64,13 @@ func (p *period) Chart() periodChart {
 		}
 		sent := height(b.Sent, c.Top)
 		b.SentPath = column(100, -sent)
-		b.FailedPath = column(100-sent, -height(b.Failed, c.Top))
+		b.FailedPath = column(100-sent, -failedHeight(bucket, c.Top))
 		b.AffectedPath = column(0, height(b.Affected, c.Bottom))
 		b.NoAttempts = p.CountedSince.IsZero() || !b.End.After(p.CountedSince)
 		b.NoMessages = b.Affected == 0 && b.Start.Before(p.Since)
 		// A label is to the right of its time, and needs room there.
 		b.Label = b.Start.Sub(b.Start.Truncate(labels)) < p.Step && 10*i < 9*len(p.Buckets)
+		b.NearEnd = 4*i >= 3*len(p.Buckets)
 		if len(p.Buckets) > 1 {
 			b.Query = url.Values{"topic": {p.Topic}, "from": {iso(b.Start)}, "to": {iso(b.End)}}
 		}
@@ -94,13 +96,22 @@ func roundScale(n int64) int64 {
 	}
 }
 
-// height returns the height of a count in percent of the scale. A few failed probes stay visible
-// beside thousands of messages.
+// height returns the height of a count in percent of the scale. A small count stays visible beside
+// thousands.
 func height(n, scale int64) float64 {
 	if n == 0 {
 		return 0
 	}
 	return max(2, 100*float64(n)/float64(scale))
+}
+
+// failedHeight is like height for the failed attempts of a bucket. They are enlarged only if they
+// are the majority, as the probes of an outage are. Otherwise a few would look like many.
+func failedHeight(b outbox.PeriodBucket, scale int64) float64 {
+	if b.Failed > b.Sent {
+		return height(b.Failed, scale)
+	}
+	return 100 * float64(b.Failed) / float64(scale)
 }
 
 // column returns the path of a rectangle of the full width, or "" if it has no height.

@@ -279,3 +279,25 @@ func (w week) whatWasSaid(page *browser.Page) {
 	require.NotContains(page, page.Text(".private"), "logged")
 	w.inspect(page, "message")
 }
+
+// TestAChartFitsAPhoneAtEveryHour varies the end of a period, which moves the labels of its axis.
+func TestAChartFitsAPhoneAtEveryHour(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	db := rig.New(t).DB
+	today := time.Now().UTC().Truncate(24 * time.Hour)
+	rig.Exec(t, db, "INSERT INTO outbox_minutes (minute, topic, sent, failed) VALUES (?, 'email', 90000, 0)",
+		today.Add(-24*time.Hour).Unix()/60) // a wide scale leaves less room for the bars
+	home := serve(t, db, dashboard.Options{})
+	page := chromium.Open(t)
+	page.Resize(320, 640)
+	for hour := range 24 {
+		to := today.Add(time.Duration(hour-23) * time.Hour)
+		for _, from := range []time.Time{to.AddDate(0, 0, -1), to.AddDate(0, 0, -7)} {
+			page.Visit(home + "topic?topic=email&from=" + from.Format(time.RFC3339) + "&to=" + to.Format(time.RFC3339))
+			page.CheckWidth()
+		}
+	}
+	require.Contains(t, page.Text(".plot"), today.AddDate(0, 0, -3).Format("Jan 2"))
+	require.NotEmpty(t, page.Text(".axis .date"))
+}
