@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
@@ -45,4 +46,18 @@ func TestActionsFollowTheResultsWithTheIrreversibleOnesApart(t *testing.T) {
 		"results", "bar: Redrive…", "bar: Send again…",
 		"bar final: Cancel…", "bar final: Delete content…", "bar final: Purge…",
 	}, order)
+}
+
+func TestARefreshCountsOnlyItsPage(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		enqueue(t, db, 70, outbox.Message{Topic: "email"})
+		enqueue(t, db, 3, outbox.Message{Topic: "sms"})
+		refreshed := func(path string) string {
+			return request(h, http.MethodGet, path, nil, "Outbox-Refresh", "1").Body.String()
+		}
+		require.Contains(t, pageText(get(t, h, "/messages?topic=email")), "70 messages match.")
+		require.Contains(t, refreshed("/messages?topic=email"), "At least 50 messages match.")
+		require.Contains(t, refreshed("/messages?topic=sms"), ">3 messages match.")
+	})
 }

@@ -46,6 +46,25 @@ func TestARefreshDisturbsNobody(t *testing.T) {
 	require.Equal(t, "email", page.Value("Topic"))
 }
 
+func TestARefreshKeepsTheCountOfALongList(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	r := rig.New(t)
+	r.Enqueue(70, rig.Mail("first"))
+	page := chromium.Open(t)
+	page.Visit(serve(t, r.DB, dashboard.Options{}) + "messages?topic=email")
+	counted := page.Text(".total")
+	r.Enqueue(1, rig.Mail("second"))
+	refresh(page)
+	refresh(page)
+	require.Contains(t, page.Text("table"), "second")
+	require.Regexp(t, "^"+counted+` Counted at [^C]+$`, page.Text(".total"))
+
+	page.Resize(360, 740)
+	const firstRow = `document.querySelector("tbody tr").getBoundingClientRect().bottom`
+	require.Less(t, browser.Eval[float64](page, firstRow), 740.0, "a phone shows the first row at once")
+}
+
 // TestALinkHoldsNothingBack checks that a list goes on after somebody has opened a message in another
 // tab, which leaves the focus on its link.
 func TestALinkHoldsNothingBack(t *testing.T) {
