@@ -310,7 +310,7 @@ func TestManyBouncesNeedAttention(t *testing.T) {
 			"report_code = CASE id WHEN 1 THEN '5.2.2' ELSE '5.1.1' END WHERE id <= ?", c.bounced)
 		text := pageText(get(t, h, "/"))
 		require.Equal(t, c.attention, strings.Contains(text, "5 % of email is bouncing: 5 messages in the last hour. "+
-			"Of the latest 5, 4 have the code 5.1.1 and 4 are for initech"), text)
+			"Among the 5 most recent bounces, 4 have the code 5.1.1 and 4 are for initech"), text)
 		require.Equal(t, !c.attention, strings.Contains(text, "All messages are on time"), c)
 		require.Equal(t, !c.attention, strings.Contains(text, "On time"), c)
 
