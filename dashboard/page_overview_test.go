@@ -1,6 +1,8 @@
 package dashboard
 
 import (
+	"net/url"
+	"strings"
 	"testing"
 	"time"
 

@@ -43,7 +43,7 @@ func checkFailuresByCause(t *testing.T, db *gorm.DB) {
 	}
 	fail := func(category policy.Category, code string) {
 		failure := outboxtest.Fail(policy.Failure{Category: category, Code: code})
-		recorder := outboxtest.NewRecorder(slices.Repeat([]outboxtest.Step{failure}, len(messages))...)
+		recorder := outboxtest.NewRecorder(slices.Repeat([]outboxtest.Result{failure}, len(messages))...)
 		for once(t, db, configure(recorder)).Claimed > 0 {
 		}
 	}
