@@ -299,5 +299,5 @@ func TestAChartFitsAPhoneAtEveryHour(t *testing.T) {
 		}
 	}
 	require.Contains(t, page.Text(".plot"), today.AddDate(0, 0, -3).Format("Jan 2"))
-	require.NotEmpty(t, page.Text(".axis .date"))
+	require.NotEmpty(t, page.Text(".axis.date"))
 }
