@@ -12,7 +12,7 @@ import (
 
 // Outage is a time in which every attempt of a topic failed.
 type Outage struct {
-	Topic  string    `json:"topic"`
+	Topic  string    `json:"topic"`  // its name
 	From   time.Time `json:"from"`   // the start of the first minute with a failure
 	To     time.Time `json:"to"`     // the end of the last one
 	Failed int64     `json:"failed"` // attempts

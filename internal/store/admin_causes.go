@@ -120,14 +120,14 @@ var rankTenants = define[rankParams]("rankTenants", texts{
 	standard: `
 WITH dead AS (@records), shares AS (
 	SELECT topic, type, coalesce(last_error_category, '') AS category, coalesce(last_error_code, '') AS code,
-		tenant, count(*) AS n, min(dead_at) AS first_at, max(dead_at) AS last_at, max(id) AS id
+		tenant, count(*) AS n, min(dead_at) AS first_at, max(dead_at) AS last_at, max(id) AS last_id
 	FROM dead GROUP BY 1, 2, 3, 4, 5
 ), ranked AS (
-	SELECT topic, type, category, code, sum(n) OVER cause AS total, min(first_at) OVER cause AS first_at,
-		max(last_at) OVER cause AS last_at, max(id) OVER cause AS id, tenant, n,
-		row_number() OVER (PARTITION BY topic, type, category, code ORDER BY n DESC, id DESC) AS place
+	SELECT topic, type, category, code, sum(n) OVER cause AS total, min(first_at) OVER cause AS since_at,
+		max(last_at) OVER cause AS until_at, max(last_id) OVER cause AS sample, tenant, n,
+		row_number() OVER (PARTITION BY topic, type, category, code ORDER BY n DESC, last_id DESC) AS place
 	FROM shares WINDOW cause AS (PARTITION BY topic, type, category, code)
 )
-SELECT topic, type, category, code, total, {exact first_at}, {exact last_at}, id, tenant, n, place
+SELECT topic, type, category, code, total, {exact since_at}, {exact until_at}, sample, tenant, n, place
 FROM ranked WHERE place <= @tenants`,
 })

@@ -74,7 +74,8 @@ func describeCollations(found collations, records string) []string {
 	}
 	problem := "ignores trailing spaces, so a message is dropped as a duplicate if its key " +
 		"differs only by those"
-	if len(found.tablesWith(original)) > 0 { // the server cannot compare different binary collations
+	// The server cannot compare columns with different binary collations.
+	if len(found.tablesWith(original)) > 0 {
 		problem = "differs from that of the outbox's other tables, so delivery can stop with " +
 			"error 1267"
 	}
