@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
 )
 
 // keysFirst is the number of keys in the first range of a walk over the index of idempotency keys.
@@ -84,9 +85,11 @@ func (s *Store) nextKeys(db *gorm.DB, w *keyWalk, search KeySearch) ([]tenantKey
 	}
 	terms = append(terms, hasKey, s.contains("idempotency_key", search.Parts))
 	var matches []tenantKey
-	rows, err := s.where(db, terms).Select(s.tenantOfKey() + ", idempotency_key").
-		Order(keyIndexOrder.text(s)).Rows() // the order keeps the planner on the index
-	err = scanAll(rows, err, func(rows *sql.Rows) error {
+	p := keyEntries{
+		Columns: literal(s.tenantOfKey() + ", idempotency_key"), Among: allOf(terms),
+		Limit: constant(2 * w.span), // the range has about span entries
+	}
+	err = selectKeyEntries.query(s, db, p, func(rows *sql.Rows) error {
 		var k tenantKey
 		err := rows.Scan(&k.tenant, &k.key)
 		if search.Matches(k.key) {
@@ -103,9 +106,7 @@ var hasKey = condition{"idempotency_key IS NOT NULL", nil}
 // nextOfTenant advances a walk within its tenant, and returns the range that it has passed.
 func (s *Store) nextOfTenant(db *gorm.DB, w *keyWalk) ([]condition, error) {
 	terms := []condition{s.ofTenant(w.tenant), {"idempotency_key > ?", []any{w.key}}}
-	var end []string
-	err := s.where(db, terms).Order("idempotency_key").Offset(int(w.span)).Limit(1).
-		Pluck("idempotency_key", &end).Error
+	end, err := s.rangeEnd(db, "idempotency_key", w.span, terms)
 	if len(end) == 0 {
 		w.inTenant, w.begun, w.done = false, true, w.oneTenant
 		return terms, err
@@ -120,9 +121,8 @@ func (s *Store) nextTenants(db *gorm.DB, w *keyWalk) (terms []condition, err err
 	if w.begun {
 		terms = append(terms, condition{isAfterTenant.text(s), []any{w.tenant}})
 	}
-	var end []string
-	err = s.where(db, append(terms, condition{sql: inKeyIndex.text(s)})).Select(s.tenantOfKey()).
-		Order(keyIndexOrder.text(s)).Offset(int(w.span)).Limit(1).Scan(&end).Error
+	inIndex := append(slices.Clip(terms), condition{sql: inKeyIndex.text(s)})
+	end, err := s.rangeEnd(db, s.tenantOfKey(), w.span, inIndex)
 	if len(end) == 0 {
 		w.done = true
 		return terms, err
@@ -130,6 +130,37 @@ func (s *Store) nextTenants(db *gorm.DB, w *keyWalk) (terms []condition, err err
 	w.tenant, w.key, w.inTenant = end[0], "", true
 	return append(terms, condition{isBeforeTenant.text(s), []any{w.tenant}}), err
 }
+
+// rangeEnd returns a column of the entry of the index that follows the first span entries which
+// match the terms, or nothing if there is no such entry.
+func (s *Store) rangeEnd(
+	db *gorm.DB, column string, span int64, terms []condition,
+) ([]string, error) {
+	p := keyEntries{Columns: literal(column), Among: allOf(terms), Limit: 1, Skip: constant(span)}
+	return selectKeyEntries.strings(s, db, p)
+}
+
+func allOf(terms []condition) clause.Expr {
+	all := join(terms, " AND ")
+	return gorm.Expr(all.sql, all.args...)
+}
+
+type keyEntries struct {
+	Columns     literal
+	Among       any // the condition for the entries
+	Limit, Skip constant
+}
+
+// selectKeyEntries returns entries of the index of idempotency keys, in its order. Without
+// statistics, PostgreSQL would read and sort the table instead, if it did not favor the first rows.
+var selectKeyEntries = define[keyEntries]("selectKeyEntries", texts{
+	standard: `
+WITH entries AS (
+	SELECT @columns FROM {table}{first rows} WHERE @among
+	ORDER BY {tenant}, idempotency_key LIMIT @limit OFFSET @skip
+)
+SELECT * FROM entries`,
+})
 
 // tenantOfKey selects the tenant as a string. Its alias has a space, so that ORDER BY cannot take
 // it for the tenant column.
@@ -155,9 +186,6 @@ var inKeyIndex = define[none]("inKeyIndex", texts{
 	standard: `idempotency_key IS NOT NULL`,
 	mysql:    `true`,
 })
-
-// keyIndexOrder is the order of the index of idempotency keys.
-var keyIndexOrder = define[none]("keyIndexOrder", texts{standard: `{tenant}, idempotency_key`})
 
 // isAfterTenant selects the records of the tenants after one.
 var isAfterTenant = define[positional]("isAfterTenant", texts{
