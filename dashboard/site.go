@@ -20,7 +20,7 @@ type site struct {
 	mux      *http.ServeMux
 	protect  *http.CrossOriginProtection
 	database string // its name in a Fleet; empty: it is in none
-	// sample returns the newest attempted records of a topic in the site's databases.
+	// sample returns the newest attempted records of a topic. A Fleet itself has none.
 	sample func(ctx context.Context, topic string) (*health.Sample, error)
 }
 

@@ -55,8 +55,15 @@ func (b blame) Advised() bool {
 	if !b.Page.May(Pause, b.Topic, b.TenantID) {
 		return false
 	}
-	sample, err := b.Page.site.sample(b.Page.request.Context(), b.Topic)
-	return err == nil && sample.Blames(b.TenantID, b.reports)
+	all := health.NewSample()
+	for _, page := range b.Page.Sources() {
+		sample, err := page.site.sample(page.request.Context(), b.Topic)
+		if err != nil {
+			return false
+		}
+		all.Add(sample)
+	}
+	return all.Blames(b.TenantID, b.reports)
 }
 
 // readSample returns the newest attempted records of a topic, which are kept like a diagnosis.
@@ -64,19 +71,6 @@ func (h *Handler) readSample(ctx context.Context, topic string) (*health.Sample,
 	return h.samples.of(topic, func(topic string) (*health.Sample, error) {
 		return health.ReadSample(h.db.WithContext(ctx), h.options.Plugin, topic)
 	})
-}
-
-// readSample joins the samples of all databases.
-func (f *Fleet) readSample(ctx context.Context, topic string) (*health.Sample, error) {
-	all := health.NewSample()
-	for _, h := range f.databases {
-		sample, err := h.readSample(ctx, topic)
-		if err != nil {
-			return nil, err
-		}
-		all.Add(sample)
-	}
-	return all, nil
 }
 
 // diagnosis says who is behind the problems of a topic.

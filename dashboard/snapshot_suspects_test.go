@@ -71,3 +71,11 @@ func TestAFleetComparesTheTenantsOfAllDatabases(t *testing.T) {
 		require.Equal(t, advised, strings.Contains(pageText(get(t, fleet, "/failures")), "Pause this tenant"))
 	}
 }
+
+func TestAMissingDatabaseDoesNotHideTheAdviceOfAnother(t *testing.T) {
+	fleet, eu, other := openFleet(t, everything)
+	sendWebhooks(t, eu, map[string]int{"acme": 5})
+	breakEndpoint(t, eu, map[string]int{"globex": 6})
+	require.NoError(t, other.Migrator().DropTable("outbox"))
+	require.Contains(t, pageText(get(t, fleet, "/failures")), "Pause this tenant")
+}
