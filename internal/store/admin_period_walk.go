@@ -63,9 +63,27 @@ func (p *periodCount) walk(
 }
 
 // inRange returns a query for the selected records in a range of IDs. Without the hint, MySQL may
-// read all records of the topic or the tenant for each range.
-func (s *Store) inRange(db *gorm.DB, terms []condition, ids ...condition) *gorm.DB {
-	return s.fromTable(s.where(db, append(ids, terms...)), tableByID)
+// read all records of the topic or the tenant for each range, which is faster only for a small
+// tenant.
+func (s *Store) inRange(db *gorm.DB, p *periodCount, terms []condition, ids ...condition) *gorm.DB {
+	records := s.where(db, append(ids, terms...))
+	if p.smallTenant {
+		return records
+	}
+	return s.fromTable(records, tableByID)
+}
+
+// largeTenant is the number of records from which a summary finds a tenant's by their IDs.
+const largeTenant = 10_000
+
+// isSmallTenant reports whether the filter has a tenant whose records are best read from the index
+// of idempotency keys. Only on MySQL does that index have all of them.
+func (s *Store) isSmallTenant(db *gorm.DB, f Filter) (bool, error) {
+	if f.AnyTenant || !tableByID.has(s) {
+		return false, nil
+	}
+	n, err := s.countAtMost(db, []condition{s.ofTenant(f.Tenant)}, largeTenant)
+	return n < largeTenant, err
 }
 
 // stoppedAt returns when the oldest record that an unfinished walk has read was enqueued, or start
@@ -83,7 +101,7 @@ func (s *Store) stoppedAt(db *gorm.DB, w idWalk, start time.Time) (time.Time, er
 func (s *Store) countHistories(db *gorm.DB, p *periodCount, ids ...condition) error {
 	f := p.filter
 	f.EnqueuedFrom = time.Time{}
-	attempts, err := s.failedAttempts(s.inRange(db, s.conditions(f), ids...), p)
+	attempts, err := s.failedAttempts(s.inRange(db, p, s.conditions(f), ids...), p)
 	if err != nil {
 		return err
 	}
