@@ -119,7 +119,7 @@ func (d *diagnosis) read(db *gorm.DB, p outbox.Plugin, topic string, lanes []out
 	}
 	if d.symptoms.bouncing {
 		f := outbox.Filter{Topic: topic, EnqueuedFrom: time.Now().Add(-time.Hour)}
-		d.bounces, _ = readBounces(db, p, f)
+		d.bounces, _ = readBounces(db, p, f, false)
 	}
 }
 
