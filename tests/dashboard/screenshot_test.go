@@ -71,6 +71,7 @@ func serveHistory(t *testing.T, r rig.Rig, urls chan<- string, done <-chan struc
 		Authorize: func(*http.Request, dashboard.Action) error { return nil },
 	})
 	require.NoError(t, err)
+	rig.Exec(t, db, outage) // the overview reads past outages only every five minutes
 	collect(t, db, pages)
 	rig.Exec(t, db, yesterday)
 	openShop(t, db, 31)
@@ -96,6 +97,11 @@ FROM generate_series(1440, 62, -1) AS m, generate_series(1, CAST(28 + 18 * cos(m
 	date_trunc('hour', now()) AS hour, LATERAL (SELECT now() - m * interval '1 minute' AS at) AS a,
 	LATERAL (SELECT at >= hour - interval '8 hours' AND at < hour - interval '6 hours' AS down) AS d
 ORDER BY m DESC`
+
+const outage = `
+INSERT INTO outbox_minutes (minute, topic, sent, failed)
+SELECT floor(extract(epoch FROM date_trunc('hour', now())) / 60) - 480 + m, 'email', m / 120, 1 - m / 120
+FROM generate_series(0, 120) AS m`
 
 const yesterdaysAttempts = `
 INSERT INTO outbox_minutes (minute, topic, sent, failed)
