@@ -7,8 +7,8 @@ import "gorm.io/gorm"
 type CauseFailures struct {
 	FailureGroup
 
-	// Tenants are the ten tenants with most of these messages, largest first. If several have the
-	// same count, it is not specified which of them are included.
+	// Tenants are the ten tenants with most of these messages, largest first, and by name if
+	// their counts are equal.
 	Tenants []TenantCount `json:"tenants"`
 }
 

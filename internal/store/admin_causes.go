@@ -2,8 +2,6 @@ package store
 
 import (
 	"cmp"
-	"database/sql"
-	"maps"
 	"slices"
 
 	"gorm.io/gorm"
@@ -36,16 +34,15 @@ func (s *Store) FailuresByCause(db *gorm.DB, f Filter, limit int) (all []CauseFa
 				return err
 			}
 			found := rankings{}
-			n, err := s.rank(db, records, largestTenants, found)
+			n, err := s.group(db, records, true, found.add)
 			all = append(all, found.largest(n == int64(limit))...)
 			return err
 		})
 	} else {
-		// A tenant that is small in each part can be large in all, so a part returns every tenant.
 		found := rankings{}
 		var capped bool
 		capped, err = s.eachNewestFailed(db, f, limit, true, func(part *gorm.DB) (int64, error) {
-			return s.rank(db, part, limit, found)
+			return s.group(db, part, true, found.add)
 		})
 		all = found.largest(capped)
 	}
@@ -54,6 +51,7 @@ func (s *Store) FailuresByCause(db *gorm.DB, f Filter, limit int) (all []CauseFa
 }
 
 // rankings collects the records of each cause. Its keys have only the fields that name a cause.
+// The database could rank the tenants, but sorting them there takes longer than sending them.
 type rankings map[FailureGroup]*ranking
 
 type ranking struct {
@@ -62,72 +60,32 @@ type ranking struct {
 	tenants map[string]int64
 }
 
-// rank adds the records of a query to found, with at most so many tenants for each cause. It
-// returns the number of records.
-func (s *Store) rank(db, records *gorm.DB, tenants int, found rankings) (n int64, err error) {
-	var g FailureGroup
-	var t TenantCount
-	var place int64
-	var first, last storedTime
-	dest := []any{
-		&g.Topic, &g.Type, &g.Category, &g.Code, &g.Count, &first, &last, &g.SampleID,
-		&t.TenantID, &t.Count, &place,
+func (all rankings) add(g TenantFailures) {
+	cause := FailureGroup{Topic: g.Topic, Type: g.Type, Category: g.Category, Code: g.Code}
+	r := all[cause]
+	if r == nil {
+		all[cause] = &ranking{g.FailureGroup, map[string]int64{g.TenantID: g.Count}}
+		return
 	}
-	err = rankTenants.query(s, db, rankParams{records, tenants}, func(rows *sql.Rows) error {
-		if err := rows.Scan(dest...); err != nil {
-			return err
-		}
-		g.First, g.Last = first.UTC(), last.UTC()
-		cause := FailureGroup{Topic: g.Topic, Type: g.Type, Category: g.Category, Code: g.Code}
-		if found[cause] == nil {
-			found[cause] = &ranking{g, map[string]int64{}}
-			found[cause].Count = 0
-		}
-		if place == 1 { // each row of a cause repeats its totals
-			found[cause].add(g)
-			n += g.Count
-		}
-		found[cause].tenants[t.TenantID] += t.Count
-		return nil
-	})
-	return n, err
+	sample := max(r.SampleID, g.SampleID)
+	r.add(g.FailureGroup)
+	r.SampleID = sample
+	r.tenants[g.TenantID] += g.Count
 }
 
 // largest returns the causes with their largest tenants, and sets their Capped field to capped.
 func (all rankings) largest(capped bool) (causes []CauseFailures) {
 	for _, r := range all {
-		tenants := slices.SortedFunc(maps.Keys(r.tenants), func(a, b string) int {
-			return cmp.Or(cmp.Compare(r.tenants[b], r.tenants[a]), cmp.Compare(a, b))
-		})
-		c := CauseFailures{FailureGroup: r.FailureGroup}
-		c.Capped = capped
-		for _, tenant := range tenants[:min(len(tenants), largestTenants)] {
-			c.Tenants = append(c.Tenants, TenantCount{tenant, r.tenants[tenant]})
+		tenants := make([]TenantCount, 0, len(r.tenants))
+		for tenant, n := range r.tenants {
+			tenants = append(tenants, TenantCount{tenant, n})
 		}
-		causes = append(causes, c)
+		slices.SortFunc(tenants, func(a, b TenantCount) int {
+			return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.TenantID, b.TenantID))
+		})
+		r.Capped = capped
+		largest := slices.Clone(tenants[:min(len(tenants), largestTenants)])
+		causes = append(causes, CauseFailures{r.FailureGroup, largest})
 	}
 	return causes
 }
-
-type rankParams struct {
-	Records any // a subquery, as for groupByCauseAndTenant
-	Tenants int // how many tenants of each cause to return
-}
-
-// rankTenants returns a row for each of the largest tenants of each cause: the fields of the
-// cause's FailureGroup, the tenant, its count, and its place, starting with 1.
-var rankTenants = define[rankParams]("rankTenants", texts{
-	standard: `
-WITH dead AS (@records), shares AS (
-	SELECT topic, type, coalesce(last_error_category, '') AS category, coalesce(last_error_code, '') AS code,
-		tenant, count(*) AS n, min(dead_at) AS first_at, max(dead_at) AS last_at, max(id) AS last_id
-	FROM dead GROUP BY 1, 2, 3, 4, 5
-), ranked AS (
-	SELECT topic, type, category, code, sum(n) OVER cause AS total, min(first_at) OVER cause AS since_at,
-		max(last_at) OVER cause AS until_at, max(last_id) OVER cause AS sample, tenant, n,
-		row_number() OVER (PARTITION BY topic, type, category, code ORDER BY n DESC, last_id DESC) AS place
-	FROM shares WINDOW cause AS (PARTITION BY topic, type, category, code)
-)
-SELECT topic, type, category, code, total, {exact since_at}, {exact until_at}, sample, tenant, n, place
-FROM ranked WHERE place <= @tenants`,
-})

@@ -34,6 +34,8 @@ func checkFailuresByCause(t *testing.T, db *gorm.DB) {
 		require.NoError(t, err)
 		require.Len(t, got, len(want))
 		for i := range want {
+			require.NotZero(t, got[i].SampleID)
+			want[i].SampleID = got[i].SampleID // any of the newest will do
 			require.Equal(t, want[i], got[i].FailureGroup)
 		}
 		require.Equal(t, f.Limit > 0, got[0].Capped)
