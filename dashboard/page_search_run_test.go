@@ -206,7 +206,8 @@ func TestAThirdLongRequestKeepsItsHitsAndGetsTheButton(t *testing.T) {
 	withoutHurry(t, func(t *testing.T) {
 		h, db := open(t, Options{Reveal: revealSlowly})
 		spread(t, db, "gift", times(3, outbox.Message{Topic: "email", Payload: "gift"})...)
-		require.True(t, h.long.begin() && h.long.begin())
+		require.True(t, h.long.begin())
+		require.True(t, h.long.begin())
 		pages := proceed(t, h, search(t, h, "gift"))
 		require.Len(t, pages, 2)
 		require.Equal(t, []string{"15000"}, listed(pages[1]))
