@@ -63,27 +63,14 @@ func (p *periodCount) walk(
 }
 
 // inRange returns a query for the selected records in a range of IDs. Without the hint, MySQL may
-// read all records of the topic or the tenant for each range, which is faster only for a small
-// tenant.
+// read all records of the topic for each range. For a tenant it may choose, because it knows that a
+// small one is found much faster in the index of idempotency keys.
 func (s *Store) inRange(db *gorm.DB, p *periodCount, terms []condition, ids ...condition) *gorm.DB {
 	records := s.where(db, append(ids, terms...))
-	if p.smallTenant {
+	if !p.filter.AnyTenant {
 		return records
 	}
 	return s.fromTable(records, tableByID)
-}
-
-// largeTenant is the number of records from which a summary finds a tenant's by their IDs.
-const largeTenant = 10_000
-
-// isSmallTenant reports whether the filter has a tenant whose records are best read from the index
-// of idempotency keys. Only on MySQL does that index have all of them.
-func (s *Store) isSmallTenant(db *gorm.DB, f Filter) (bool, error) {
-	if f.AnyTenant || !tableByID.has(s) {
-		return false, nil
-	}
-	n, err := s.countAtMost(db, []condition{s.ofTenant(f.Tenant)}, largeTenant)
-	return n < largeTenant, err
 }
 
 // stoppedAt returns when the oldest record that an unfinished walk has read was enqueued, or start
