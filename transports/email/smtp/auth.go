@@ -31,7 +31,7 @@ func (c Config) choose(offered []string) Mechanism {
 
 // auth returns the implementation of a mechanism for one conversation, or nil if the mechanism is
 // unknown. It allows unencrypted connections, because Config.problems and conversation.open already
-// ensure that no password is sent unencrypted.
+// ensure that a password is sent unencrypted only where the configuration permits it.
 func (c Config) auth(m Mechanism) gomail.Auth {
 	const unencryptedToo = true
 	switch m {
