@@ -84,6 +84,8 @@ func startServer(t testing.TB, implicitTLS bool, change func(*gosmtp.Server)) *m
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	m.port = listener.Addr().(*net.TCPAddr).Port
+	accepted := &recordingListener{Listener: listener}
+	listener = accepted
 	if implicitTLS {
 		listener = tls.NewListener(listener, serverTLS)
 	}
@@ -92,12 +94,29 @@ func startServer(t testing.TB, implicitTLS bool, change func(*gosmtp.Server)) *m
 		defer close(ended)
 		_ = server.Serve(listener)
 	}()
+	// Server.Close would race with a connection that is still handling EHLO or STARTTLS.
 	t.Cleanup(func() {
-		_ = listener.Close() // the server knows it only once it has begun to serve
-		_ = server.Close()
+		_ = listener.Close()
 		<-ended
+		for _, conn := range accepted.conns {
+			_ = conn.Close()
+		}
 	})
 	return m
+}
+
+// recordingListener keeps the connections that it has accepted.
+type recordingListener struct {
+	net.Listener
+	conns []net.Conn
+}
+
+func (l *recordingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil {
+		l.conns = append(l.conns, conn)
+	}
+	return conn, err
 }
 
 func (m *mailServer) address() string { return net.JoinHostPort(m.host, strconv.Itoa(m.port)) }
