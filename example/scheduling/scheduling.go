@@ -4,7 +4,6 @@ package scheduling
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os/signal"
 	"syscall"
@@ -57,15 +56,12 @@ func Job(processor *outbox.Processor) error {
 	defer stop()
 	summary := processor.ProcessAll(ctx)
 	report(summary)
-	if summary.Errors > 0 {
-		return fmt.Errorf("the database fails: %s", summary.LastError)
-	}
-	return nil
+	return summary.Err()
 }
 
 // report sends a summary to the log. An application may send it to its metrics.
 func report(s outbox.Summary) {
-	if s.Errors > 0 || s.Lost > 0 || s.Released > 0 || s.Failed > 0 {
+	if s.Err() != nil || s.Lost > 0 || s.Released > 0 || s.Failed > 0 {
 		slog.Warn("outbox batch", "summary", s)
 	}
 }
