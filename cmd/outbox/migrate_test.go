@@ -74,10 +74,45 @@ func TestMigrationFilesHaveTheCurrentTime(t *testing.T) {
 	})
 }
 
+func TestMigrationFilesTakeTheGivenVersion(t *testing.T) {
+	for _, c := range []struct{ tool, existing, version, want string }{
+		{"--golang-migrate", "000009_users.up.sql", "000042", "000042_outbox.up.sql"},
+		{"--golang-migrate", "9_users.up.sql", "10", "10_outbox.up.sql"},
+		{"--goose", "20200131150405_users.sql", "20200201000000", "20200201000000_outbox.sql"},
+		{"--goose", "README.md", "1", "1_outbox.sql"},
+	} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, c.existing), nil, 0o600))
+		got := invoke(t.Context(), "", "sql", "--dialect", "sqlite", c.tool, dir,
+			"--file-version", c.version)
+		require.Equal(t, result{stdout: filepath.Join(dir, c.want) + "\n"}, got)
+		require.FileExists(t, filepath.Join(dir, c.want))
+	}
+}
+
+func TestAVersionThatAToolWouldSkipIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "010_users.up.sql"), nil, 0o600))
+	for version, says := range map[string]string{
+		"9": "must be above 010", "10": "must be above 010", "00010": "must be above 010",
+		"0": "must be above 010", "+11": "must be a number", "../11": "must be a number",
+		"9223372036854775808": "must be a number", "": "is empty",
+	} {
+		got := invoke(t.Context(), "", "sql", "--dialect", "sqlite", "--golang-migrate", dir,
+			"--file-version", version)
+		require.Equal(t, exitUsage, got.code, version)
+		require.Contains(t, got.stderr, says, version)
+	}
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Len(t, files, 1)
+}
+
 func TestMigrationFilesAreRefused(t *testing.T) {
 	dir := t.TempDir()
 	for says, args := range map[string][]string{
 		"either":         {"sql", "--dialect", "sqlite", "--goose", dir, "--golang-migrate", dir},
+		"needs --goose":  {"sql", "--dialect", "sqlite", "--file-version", "7"},
 		"does not exist": {"sql", "--dialect", "sqlite", "--goose", filepath.Join(dir, "typo")},
 		"VSchema":        {"sql", "--dialect", "vitess", "--goose", dir},
 		"only one --dsn": {"migrate", "--goose", dir, "--dsn", dir + "/a.db", "--dsn", dir + "/b.db"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +15,7 @@ import (
 // run a file in one transaction, and record each file that has succeeded.
 type migrationDir struct {
 	goose, golangMigrate string // at most one is set
+	version              string // of the first new file, as it is written; if empty, it follows the last file
 }
 
 func (d *migrationDir) flags(c *call) {
@@ -22,11 +24,25 @@ func (d *migrationDir) flags(c *call) {
 		"write the SQL into `DIR`, as files for golang-migrate")
 }
 
+func (d *migrationDir) versionFlag(c *call) {
+	const usage = "begin the name of the file with `NUMBER`; default: the next in the directory"
+	c.flag("file-version", usage, false, func(value string) error {
+		if _, ok := parseVersion(value); !ok {
+			return errors.New("must be a number, such as 000042 or 20260131150405")
+		}
+		d.version = value
+		return nil
+	})
+}
+
 func (d migrationDir) path() string { return d.goose + d.golangMigrate }
 
 func (d migrationDir) validate() error {
 	if d.goose != "" && d.golangMigrate != "" {
 		return usageError("pass either --goose or --golang-migrate")
+	}
+	if d.version != "" && d.path() == "" {
+		return usageError("--file-version needs --goose or --golang-migrate")
 	}
 	if info, err := os.Stat(d.path()); d.path() != "" && (err != nil || !info.IsDir()) {
 		return usageError("the directory for the migration files does not exist")
@@ -40,10 +56,17 @@ func (d migrationDir) write(steps []string) (files []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if d.version != "" && !isAbove(d.version, version) {
+		return nil, usageError("--file-version must be above " + version + ", the highest version " +
+			"in the directory, or the migration tool may skip the file")
+	}
 	// The last file stays before the present, which the application's next migration may take.
 	start := time.Now().Add(-time.Duration(len(steps)) * time.Second)
-	for _, step := range steps {
+	for i, step := range steps {
 		version = nextVersion(version, start)
+		if i == 0 && d.version != "" {
+			version = d.version
+		}
 		name := version + "_outbox.up.sql"
 		if d.goose != "" {
 			name, step = version+"_outbox.sql", forGoose(step)
@@ -68,14 +91,27 @@ func forGoose(step string) string {
 // lastVersion returns the highest number with which a file name in dir begins, as it is written.
 func lastVersion(dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
-	last, highest := "000000", uint64(0)
+	last := "000000"
 	for _, entry := range entries {
 		version, _, _ := strings.Cut(entry.Name(), "_")
-		if n, err := strconv.ParseUint(version, 10, 63); err == nil && n > highest {
-			last, highest = version, n
+		if isAbove(version, last) {
+			last = version
 		}
 	}
 	return last, err
+}
+
+// parseVersion returns the number that both tools read from a version.
+func parseVersion(version string) (n uint64, ok bool) {
+	n, err := strconv.ParseUint(version, 10, 63)
+	return n, err == nil
+}
+
+// isAbove reports whether version is a number that is higher than last.
+func isAbove(version, last string) bool {
+	n, ok := parseVersion(version)
+	highest, _ := parseVersion(last)
+	return ok && n > highest
 }
 
 // nextVersion counts on in the same format: a timestamp, or a number of the same width. A
