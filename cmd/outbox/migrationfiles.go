@@ -15,7 +15,7 @@ import (
 // run a file in one transaction, and record each file that has succeeded.
 type migrationDir struct {
 	goose, golangMigrate string // at most one is set
-	version              string // of the first new file, as it is written; if empty, it follows the last file
+	version              string // of the first new file; if empty, the numbering continues
 }
 
 func (d *migrationDir) flags(c *call) {
@@ -57,8 +57,8 @@ func (d migrationDir) write(steps []string) (files []string, err error) {
 		return nil, err
 	}
 	if d.version != "" && !isAbove(d.version, version) {
-		return nil, usageError("--file-version must be above " + version + ", the highest version " +
-			"in the directory, or the migration tool may skip the file")
+		return nil, usageError("--file-version must be above " + version +
+			", the highest version in the directory, or the migration tool may skip the file")
 	}
 	// The last file stays before the present, which the application's next migration may take.
 	start := time.Now().Add(-time.Duration(len(steps)) * time.Second)
