@@ -7,4 +7,12 @@ cd "$(dirname "$0")/.." || exit 1
 govulncheck=golang.org/x/vuln/cmd/govulncheck@v1.9.0
 database=${VULNDB:-https://vuln.go.dev}
 
-exec scripts/each.sh go run "$govulncheck" -db "$database" ./...
+# Each module is checked with the versions of its own go.mod, not with those of the workspace.
+status=0
+scripts/each.sh go run "$govulncheck" -db "$database" ./... || status=1
+
+# A new application gets the drivers that the core requires, but only the core's tests import all
+# of them.
+echo "== the drivers that the core requires"
+GOWORK=off go run "$govulncheck" -db "$database" -test ./... || status=1
+exit $status
