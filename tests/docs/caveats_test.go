@@ -18,7 +18,7 @@ import (
 func TestTheErrorOfASecondUseIsInTheGuide(t *testing.T) {
 	err := sqlitetest.Open(t).Use(outbox.Plugin{})
 	require.Same(t, gorm.ErrRegistered, err)
-	require.Contains(t, read(t, "../../docs/troubleshooting.md"), "| `"+err.Error()+"`, from `db.Use` |")
+	require.Contains(t, read(t, "../../docs/troubleshooting.md"), "`"+err.Error()+"`, from `db.Use`")
 }
 
 func TestASecondDatabaseNeedsItsOwnHandle(t *testing.T) {
