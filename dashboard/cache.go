@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// cache keeps a result for each topic that somebody looks at. Reading one can take a large part of
-// a second, so it happens so rarely that it fills a twentieth of the time.
+// cache keeps one result for each topic that is being viewed. Reading a result can take most of a
+// second, so each is kept for at least twenty times as long as it took to read.
 type cache[T any] struct {
-	keep time.Duration // how long a result is kept at least; zero: as long as the statistics
+	keep time.Duration // the minimum lifetime of a result; the constant fresh if zero
 
 	mu     sync.Mutex
 	topics map[string]cached[T]
@@ -20,8 +20,8 @@ type cached[T any] struct {
 	until time.Time
 }
 
-// of returns the result for a topic, and calls read if it has none that is fresh. The argument of
-// read is a copy of the topic's name that the result may keep.
+// of returns the cached result for a topic, and calls read if it is missing or has expired. read
+// receives a copy of the topic's name, which the result may retain.
 func (c *cache[T]) of(topic string, read func(topic string) (T, error)) (T, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/gorm-outbox/outbox/internal/health"
 )
 
-// join returns a page about all databases. combine makes it of the page of the first that answers.
+// join returns a function that builds a page for all databases. It starts with the page of the
+// first database that answered, and calls combine to merge the others into it.
 func (f *Fleet) join(
 	q question, combine func(page *view, answered parts),
 ) func(r *http.Request) (view, error) {
@@ -27,7 +28,7 @@ func (f *Fleet) join(
 	}
 }
 
-// sideBySide leaves it to a template to show the answer of each database.
+// sideBySide merges nothing. It selects a template that shows each database's answer separately.
 func sideBySide(page *view, _ parts) { page.Template = "fleet/" + page.Template }
 
 // place says how many messages of a cause are in one database.
@@ -36,7 +37,8 @@ type place struct {
 	Count int64
 }
 
-// joinFailures shows each cause once, because a provider fails for all databases.
+// joinFailures merges the groups that have the same cause, because a provider's outage affects all
+// databases.
 func joinFailures(page *view, answered parts) {
 	all := failures{Query: page.Data.(failures).Query}
 	var evidence []health.Evidence
@@ -52,7 +54,7 @@ func joinFailures(page *view, answered parts) {
 	page.Data = all
 }
 
-// addGroups adds the groups of a database to those of others. The largest comes first.
+// addGroups merges the groups of one database into all, and sorts the result by descending count.
 func addGroups(all []failureGroup, of part, groups []failureGroup) []failureGroup {
 	for _, g := range groups {
 		g.In, g.tenants = []place{{of, g.Count}}, maps.Clone(g.tenants)
@@ -89,13 +91,13 @@ func (g *failureGroup) add(other failureGroup) {
 	}
 }
 
-// fleetLane is a lane with its holds, by the name of the database.
+// fleetLane is a lane and its hold in each database, keyed by the database's name.
 type fleetLane struct {
 	outbox.Lane
 	Holds map[string]outbox.LaneState
 }
 
-// joinLanes shows each topic and each held lane once.
+// joinLanes merges the databases' lanes, so that each topic and each held lane appears once.
 func joinLanes(page *view, answered parts) {
 	all := map[outbox.Lane]fleetLane{}
 	add := func(l outbox.Lane) fleetLane {

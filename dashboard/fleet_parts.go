@@ -11,8 +11,8 @@ import (
 // part is the answer of one database of a Fleet.
 type part struct {
 	Database string `json:"database"`
-	Result   any    `json:"result"` // as its own dashboard answers; null after an error
-	Error    string `json:"error"`  // empty: none
+	Result   any    `json:"result"` // the JSON of its own dashboard; null after an error
+	Error    string `json:"error"`  // empty if the database has answered
 
 	view view
 	site *site
@@ -23,7 +23,7 @@ type parts []part
 // question is what a Fleet asks each database.
 type question func(h *Handler, r *http.Request) (view, error)
 
-// askAll asks all databases at the same time, so that one that hangs takes no time from the others.
+// askAll asks all databases concurrently, so that one that hangs does not use up the others' time.
 func askAll(databases []*Handler, r *http.Request, q question) parts {
 	all := make(parts, len(databases))
 	var asking sync.WaitGroup
@@ -50,7 +50,7 @@ func (q question) ask(h *Handler, r *http.Request) (p part) {
 	if !wantsJSON(r) {
 		r = r.WithContext(context.WithValue(r.Context(), forPerson{}, true))
 	}
-	r.Header.Set("Accept", "application/json") // for errors, instead of pages that show them
+	r.Header.Set("Accept", "application/json") // so that q returns errors instead of pages
 	p.view, err = q(h, r)
 	return p
 }
@@ -60,7 +60,8 @@ func (all parts) answered() parts {
 	return slices.DeleteFunc(slices.Clone(all), func(p part) bool { return p.Error != "" })
 }
 
-// err returns an error if no database has answered, as for an invalid filter.
+// err returns the first database's error if all of them have failed, as they do for an invalid
+// filter.
 func (all parts) err() error {
 	if len(all.answered()) > 0 {
 		return nil

@@ -13,8 +13,8 @@ func (f *Fleet) searchPage(r *http.Request) (view, error) {
 	return f.join((*Handler).searchAsPart, sideBySide)(r)
 }
 
-// searchAsPart is searchPage for one database of a Fleet, whose form has the position and the hits
-// of each database.
+// searchAsPart is searchPage for one database of a Fleet. The Fleet's form holds a separate
+// position and list of hits for each database.
 func (h *Handler) searchAsPart(r *http.Request) (view, error) {
 	if !isContinued(r) {
 		return h.searchPage(r)
@@ -31,7 +31,8 @@ func (h *Handler) searchAsPart(r *http.Request) (view, error) {
 }
 
 // continuation returns one form that continues the search in all databases, or nil if none has more
-// to add. A database that has failed midway keeps the fields of the request, and is asked again.
+// to add. A database that failed during this request keeps its previous position, and is asked
+// again.
 func (all parts) continuation(r *http.Request) *searchContinuation {
 	c, unfinished := &searchContinuation{Fields: url.Values{}}, false
 	for _, p := range all {

@@ -10,30 +10,30 @@ import (
 	"github.com/gorm-outbox/outbox"
 )
 
-// The passes of a search, as the field "pass" names them.
+// These are the passes of a search, as they appear in the form field "pass".
 const (
 	passFirst    = ""
-	passPayloads = "payloads" // only after a first pass that has left them out
+	passPayloads = "payloads" // follows a first pass that has skipped the payloads
 	passEnded    = "ended"
 )
 
-// searchPosition is how far a person's search has come. It travels in the page's form together with
-// the hits, because the next request may reach another replica.
+// searchPosition is the progress of an interactive search. It is kept in the page's form together
+// with the hits, because the next request may reach another replica.
 type searchPosition struct {
 	pass  string
 	after int64 // the pass continues below this ID; zero at the beginning of the search
-	// reached is the time of enqueue back to which the pass has searched, if it is known. After the
-	// end, it is that of the oldest record.
+	// reached is the enqueue time back to which the pass has searched, or zero if that is unknown.
+	// Once the search has ended, it is the enqueue time of the oldest record.
 	reached time.Time
 }
 
-// searchFieldNames are the fields of a form that a Fleet has once for each database.
+// searchFieldNames are the form fields that a Fleet repeats for each database.
 var searchFieldNames = []string{"after", "pass", "hits"}
 
 // isContinued reports whether a request adds to the hits of an earlier one.
 func isContinued(r *http.Request) bool { return r.PostForm.Get("long") != "" && isForPerson(r) }
 
-// isForPerson reports whether the response to a request becomes a page.
+// isForPerson reports whether the result is shown on an HTML page, either directly or by a Fleet.
 func isForPerson(r *http.Request) bool { return wantsMore(r, nil, "") }
 
 // cursor returns the value of the field "after".
@@ -41,7 +41,7 @@ func (p searchPosition) cursor() string {
 	return cursor(outbox.Record{ID: p.after, DueAt: p.reached})
 }
 
-// fields returns the fields of a form that goes on from the position.
+// fields returns the form fields that continue the search from this position.
 func (p searchPosition) fields() url.Values {
 	fields := url.Values{"after": {p.cursor()}}
 	if p.pass != passFirst {
@@ -73,8 +73,9 @@ func parseSearchFields(form url.Values) (p searchPosition, hits []int64, err err
 	return p, hits, nil
 }
 
-// fields returns the fields from which a further request restores the page. Only a search's first
-// result can have more hits than a form takes, and an empty position repeats that.
+// fields returns the form fields from which the next request restores the page. A search's first
+// result can have more hits than a form accepts. The position is then left empty, so that the next
+// request repeats that search.
 func (s searched) fields() url.Values {
 	if len(s.Records) > pageSize {
 		return url.Values{"after": {""}}
@@ -88,7 +89,7 @@ func (s searched) fields() url.Values {
 	return fields
 }
 
-// asking returns the fields of a form that asks the page's question again, with some more.
+// asking adds the search term and its filter to fields, and returns them.
 func (s searched) asking(fields url.Values) url.Values {
 	for name, values := range s.Within {
 		fields[name] = values
@@ -145,6 +146,6 @@ func (s searched) Oldest() time.Time { return s.position.reached }
 
 // Period returns a filter with the times to which the search is narrowed.
 func (s searched) Period() outbox.Filter {
-	f, _ := parseFilter(s.Within) // the search has accepted it
+	f, _ := parseFilter(s.Within) // the search has already validated it
 	return f
 }

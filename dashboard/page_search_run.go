@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	// continueFor is how long a request that continues a search begins further calls of Search,
-	// each of which takes about half a second.
+	// continueFor is how long a request that continues a search keeps starting calls of Search.
+	// Each call takes about half a second.
 	continueFor = 1750 * time.Millisecond
-	// quickPass is how soon a page's first request must finish the first pass to begin the second.
+	// quickPass is the time within which a page's first request must finish the first pass in order
+	// to begin the second one too.
 	quickPass = 500 * time.Millisecond
 )
 
-// searchRun fills a person's page of matches, as far as one request gets.
+// searchRun collects the matches for one page of an interactive search, during one request.
 type searchRun struct {
 	plugin  outbox.Plugin
 	db      *gorm.DB
@@ -32,8 +33,8 @@ type searchRun struct {
 	searchPosition
 	records []outbox.Record
 	matches map[int64][]string
-	beyond  int64 // the matches that were counted after the page
-	counted bool  // there are no others after the page
+	beyond  int64 // the number of matches counted beyond this page
+	counted bool  // that count is complete
 }
 
 // searchForPerson begins a page of matches, or continues one whose earlier hits are in the form.
@@ -74,10 +75,11 @@ func (h *Handler) searchForPerson(r *http.Request, o outbox.SearchOptions) (sear
 	return page, nil
 }
 
-// open reports whether the page has room, and there is more to search.
+// open reports whether the page is not yet full and there is more to search.
 func (s *searchRun) open() bool { return s.pass != passEnded && len(s.records) < pageSize }
 
-// begin makes the first call for a page. In a small table, it makes that of the second pass too.
+// begin makes the first call of Search for a page. If that quickly completes the first pass, as it
+// does in a small table, begin starts the second pass too.
 func (s *searchRun) begin() error {
 	if s.pass == passEnded {
 		return nil
@@ -95,8 +97,8 @@ func (s *searchRun) begin() error {
 	return nil
 }
 
-// recall puts earlier hits on the page. They come from the form, so they must match again, within
-// the request's filter and with what the user may see now.
+// recall restores the hits of earlier requests. Their IDs come from the form and cannot be trusted,
+// so it searches them again with the request's filter and the user's current permissions.
 func (s *searchRun) recall(hits []int64) error {
 	if len(hits) == 0 {
 		return nil
@@ -119,10 +121,12 @@ func (s *searchRun) proceed(patience time.Duration) error {
 	}
 }
 
-// defersPayloads reports whether the current pass leaves the payloads to a second one. An address
-// is usually a recipient, and finding those takes a fraction of the time.
+// defersPayloads reports whether the current pass leaves the payloads to a second one. It does if
+// the text looks like an email address or a phone number, because that is usually a recipient, and
+// searching recipients is much faster.
 func (s *searchRun) defersPayloads() bool {
-	invisible := func(r rune) bool { return unicode.Is(unicode.Cf, r) } // as in a copied number
+	// Copied phone numbers often begin with an invisible character.
+	invisible := func(r rune) bool { return unicode.Is(unicode.Cf, r) }
 	text := strings.TrimLeftFunc(s.options.Text, invisible)
 	return s.pass == passFirst && s.options.Payloads &&
 		(strings.Contains(text, "@") || strings.HasPrefix(text, "+"))
@@ -155,8 +159,9 @@ func (s *searchRun) step(count bool) error {
 	return nil
 }
 
-// add puts the new matches of a result on the page. It returns the ID of the first one that has no
-// room, or zero. A search's first result is taken whole, because it is not in the order of IDs.
+// add puts the new matches of a result on the page. It returns the ID of the first match that does
+// not fit, or zero. A search's first result is added whole, because it is not sorted by ID and so
+// cannot be continued in the middle.
 func (s *searchRun) add(found outbox.SearchResult) (left int64) {
 	for _, r := range found.Records {
 		columns := found.Matches[r.ID]
@@ -174,7 +179,7 @@ func (s *searchRun) add(found outbox.SearchResult) (left int64) {
 	return 0
 }
 
-// page returns what the run has found. first says that no page comes before it.
+// page returns the matches that the run has found. first says whether this is the first page.
 func (s *searchRun) page(first bool) searched {
 	slices.SortFunc(s.records, func(a, b outbox.Record) int { return cmp.Compare(b.ID, a.ID) })
 	page := searched{

@@ -15,21 +15,21 @@ import (
 // topicView is the page of one topic.
 type topicView struct {
 	Topic   topic               `json:"topic"`
-	Lanes   []outbox.LaneState  `json:"lanes"` // held ones of the topic
-	Rates   []outbox.TenantRate `json:"rates"` // of its tenants
+	Lanes   []outbox.LaneState  `json:"lanes"` // the topic's held lanes
+	Rates   []outbox.TenantRate `json:"rates"` // the rates of its tenants
 	Tenants outbox.TenantShares `json:"tenants"`
 	Period  *period             `json:"period"`
 
 	// TenantsUnknown is set if there was no time left to count the tenants.
 	TenantsUnknown bool `json:"tenants_unknown,omitempty"`
 
-	Last    string     `json:"-"` // name of the period; empty if it has a start and an end
+	Last    string     `json:"-"` // the name of a recent period; empty if from and to select it
 	Query   url.Values `json:"-"`
 	Problem string     `json:"-"` // what is wrong with the period
 }
 
-// topicPage shows how a topic is doing and who uses it. It contains all tenants, so a right on one
-// of them is not enough.
+// topicPage shows a topic's state and its busiest tenants. It covers all tenants, so permission for
+// one tenant is not enough.
 func (h *Handler) topicPage(r *http.Request) (view, error) {
 	name := r.URL.Query().Get("topic")
 	if err := h.authorize(r, Action{Verb: View, Topic: name}); err != nil {
@@ -39,7 +39,7 @@ func (h *Handler) topicPage(r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	stats := outbox.TopicStats{Topic: name} // unless it has messages
+	stats := outbox.TopicStats{Topic: name} // a topic without messages has no statistics
 	for _, t := range now.topics {
 		if t.Topic == name {
 			stats = t
@@ -63,12 +63,13 @@ func (h *Handler) topicPage(r *http.Request) (view, error) {
 	if name != "" {
 		page.Status, err = h.readHistory(r, &data)
 	}
-	page.Live, page.Data = data.Last == recent[0].Name, data // longer periods take longer
+	// Only the last hour is cheap enough to refresh.
+	page.Live, page.Data = data.Last == recent[0].Name, data
 	return page, err
 }
 
-// readHistory adds the period and the tenants to the page of a topic. The status is not zero if the
-// period has a problem that the page shows.
+// readHistory adds the period and the tenants to a topic's page. If the period cannot be read, the
+// page shows the problem, and status is the HTTP status for it. Otherwise status is zero.
 func (h *Handler) readHistory(r *http.Request, v *topicView) (status int, err error) {
 	db, p := h.db.WithContext(r.Context()), h.options.Plugin
 	v.Query = r.URL.Query()
@@ -92,10 +93,11 @@ func (h *Handler) readHistory(r *http.Request, v *topicView) (status int, err er
 	return status, h.readTenants(r.Context(), v)
 }
 
-// readTenants adds the tenants of a topic, if most of the time that is left suffices. They are
-// counted in one statement, which can take seconds on a busy server.
+// readTenants adds the busiest tenants of a topic. Counting them takes one statement, which can run
+// for seconds on a busy server. If it needs more than 90% of the remaining time, the page is shown
+// without them.
 func (h *Handler) readTenants(ctx context.Context, v *topicView) (err error) {
-	deadline, _ := ctx.Deadline() // every request has one
+	deadline, _ := ctx.Deadline() // serve gives every request a deadline
 	limit := deadline.Add(-time.Until(deadline) / 10)
 	ctx, cancel := context.WithDeadline(ctx, limit)
 	defer cancel()
@@ -155,8 +157,8 @@ func (l layout) ContinueTopic() *continuation {
 	return l.continuation("topic", q, v.Period)
 }
 
-// choosePeriod returns the recent period with a name or, without one, the period of a query.
-// Its times are whole minutes.
+// choosePeriod returns the recent period that last names or, if last is empty, the period between
+// the query's from and to. Its times are whole minutes.
 func choosePeriod(last string, q url.Values, now time.Time) (o outbox.PeriodOptions, err error) {
 	if last != "" {
 		i := slices.IndexFunc(recent, func(p recentPeriod) bool { return p.Name == last })
@@ -208,7 +210,7 @@ func (v topicView) Held(tenant string) *outbox.LaneState {
 	return &v.Lanes[i]
 }
 
-// Rate returns how many messages of a tenant may be sent per second. Zero: there is no limit.
+// Rate returns a tenant's limit in messages per second, or zero if it has none.
 func (v topicView) Rate(tenant string) float64 {
 	for _, rate := range v.Rates {
 		if rate.TenantID == tenant {
@@ -218,7 +220,7 @@ func (v topicView) Rate(tenant string) float64 {
 	return 0
 }
 
-// Share returns the part of the newest messages that a tenant has, in percent.
+// Share returns a tenant's percentage of the topic's newest messages.
 func (v topicView) Share(t outbox.TenantShare) int64 {
 	return 100 * t.Messages / max(1, v.Tenants.Messages)
 }

@@ -12,7 +12,7 @@ type workerList struct {
 	Uncounted bool     `json:"-"` // the backlog is too large to count the leases in time
 }
 
-// worker is a processor on a page.
+// worker is a processor as the Workers page shows it.
 type worker struct {
 	outbox.Worker
 	Releasable bool `json:"-"` // it is dead and still holds leases
@@ -29,8 +29,9 @@ func (w worker) Tone() string {
 	return "calm"
 }
 
-// releasable reports whether an owner is dead. Its processors share their leases, so none of them
-// may be running, or be a job that is at work.
+// releasable reports whether an owner's leases may be released. Processors with the same owner
+// share their leases, so one must be dead, and none may be running or be a scheduled job that holds
+// leases.
 func releasable(all []outbox.Worker, owner string) bool {
 	dead := false
 	for _, w := range all {
@@ -64,7 +65,8 @@ func (h *Handler) workersPage(r *http.Request) (view, error) {
 }
 
 // release ends the leases of a dead worker. They can be in any topic, so the user must be allowed
-// to redrive all. The worker may have come back since the page was shown.
+// to redrive in all topics. It checks the worker again, because it may have recovered since the
+// page was shown.
 func (h *Handler) release(r *http.Request) (string, any, error) {
 	action := Action{Verb: Redrive}
 	if err := h.authorize(r, action); err != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/gorm-outbox/outbox/internal/health"
 )
 
-// maxForm limits the size of a form, which may contain the ids of many records.
+// maxForm is the maximum size of a form in bytes. A form may contain the IDs of many records.
 const maxForm = 1 << 20
 
-// site is the part of a dashboard that needs no database: it routes, guards and renders.
+// site is the part of a dashboard that needs no database: routing, security checks and rendering.
 type site struct {
 	options  Options
 	mux      *http.ServeMux
 	protect  *http.CrossOriginProtection
-	database string // its name in a Fleet; empty: it is in none
-	// sample returns the newest attempted records of a topic. A Fleet itself has none.
+	database string // the database's name in a Fleet, and otherwise empty
+	// sample returns the most recently attempted records of a topic. It is nil for a Fleet itself.
 	sample func(ctx context.Context, topic string) (*health.Sample, error)
 }
 
@@ -84,7 +84,8 @@ func (s *site) serve(w http.ResponseWriter, r *http.Request) {
 	header.Set("Referrer-Policy", "same-origin")
 	header.Set("Cache-Control", "no-store")
 	header.Set("Vary", "Accept")
-	if inner := unmount(r); s.knows(inner) || !s.knows(r) { // otherwise StripPrefix has done it
+	// Use the path as it is only if StripPrefix has already removed the prefix.
+	if inner := unmount(r); s.knows(inner) || !s.knows(r) {
 		r = inner
 	}
 	if r.URL.Path == "" {
@@ -110,9 +111,9 @@ func (s *site) serve(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-// addSlash redirects from the path at which another router serves the handler to the same path with
-// a slash. Relative links would leave the dashboard otherwise. [http.StripPrefix] has removed the
-// path, so it comes from the request line.
+// addSlash redirects from the mount path to the same path with a final slash, without which
+// relative links would point outside the dashboard. It takes the path from the request line,
+// because [http.StripPrefix] has removed it from the URL.
 func addSlash(w http.ResponseWriter, r *http.Request) {
 	mount, query, _ := strings.Cut(r.RequestURI, "?")
 	to := url.URL{Path: "./" + path.Base(mount) + "/", RawQuery: query}
@@ -126,8 +127,8 @@ func (s *site) knows(r *http.Request) bool {
 	return pattern != ""
 }
 
-// unmount removes the path at which an [http.ServeMux] serves the handler. It returns r if the path
-// does not begin with it.
+// unmount returns a copy of r without the path prefix at which an [http.ServeMux] has mounted the
+// handler. It returns r itself if the path does not have that prefix.
 func unmount(r *http.Request) *http.Request {
 	mount := r.Pattern[max(0, strings.IndexByte(r.Pattern, '/')):] // without method and host
 	inner := r.URL.Path

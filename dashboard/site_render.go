@@ -25,11 +25,11 @@ var templateFiles embed.FS
 type view struct {
 	Template string // name of a file in templates, without .html
 	Title    string
-	Section  string // page that the navigation marks; empty: the first element of the path
+	Section  string // the highlighted navigation entry; defaults to the path's first segment
 	Live     bool   // the page refreshes its regions that have the attribute data-live
-	Status   int    // of the answer; zero: 200
+	Status   int    // the HTTP status; zero means 200
 	Data     any
-	Parts    parts // only in a Fleet: the answer of each database, and the JSON instead of Data
+	Parts    parts // in a Fleet, each database's answer; it replaces Data in the JSON
 }
 
 func (v view) json() any {
@@ -67,8 +67,8 @@ func (l layout) With(path string, q url.Values) string {
 	return l.Root + path
 }
 
-// List returns the relative URL of the messages that a filter selects. If it selects one by its id,
-// this is the page of the message.
+// List returns the relative URL of the messages that a filter selects. If the filter has a single
+// ID, the URL is that of the message's own page.
 func (l layout) List(q url.Values) string {
 	if ids := q["id"]; len(ids) == 1 {
 		if id, err := strconv.ParseInt(ids[0], 10, 64); err == nil {
@@ -78,13 +78,13 @@ func (l layout) List(q url.Values) string {
 	return l.With("messages", q)
 }
 
-// BackToLanes returns the relative URL for leaving the form of a lane.
+// BackToLanes returns the relative URL to which the user returns from a form that changes a lane.
 func (l layout) BackToLanes() string {
 	return l.Root + l.site.landing(l.request, "lanes", l.request.URL.Query())
 }
 
-// Prose splits a text for the template "prose". The records that it mentions are links, except the
-// one of the page.
+// Prose splits a text into pieces for the template "prose". Each record that the text mentions
+// becomes a link, unless it is the record of the current page.
 func (l layout) Prose(text string) []piece {
 	found := pieces(text)
 	for i, p := range found {
@@ -118,8 +118,8 @@ func (l layout) Fleet() layout {
 // Asset returns the relative URL of a file in assets.
 func (l layout) Asset(name string) string { return l.Root + "assets/" + assets[name].name }
 
-// templates returns each page together with the layout. It parses them for the first page, because
-// programs that import the package may never show one.
+// templates returns the template of each page, combined with the layout. They are parsed on first
+// use, because a program that imports the package may never show a page.
 var templates = sync.OnceValue(parseTemplates)
 
 func parseTemplates() map[string]*template.Template {
@@ -127,10 +127,10 @@ func parseTemplates() map[string]*template.Template {
 		ParseFS(templateFiles, "templates/layout.html", "templates/parts/*.html"))
 	pages := map[string]*template.Template{}
 	for _, pattern := range []string{"templates/*.html", "templates/fleet/*.html"} {
-		files, _ := fs.Glob(templateFiles, pattern) // embedded
+		files, _ := fs.Glob(templateFiles, pattern) // the patterns are valid, so Glob cannot fail
 		for _, file := range files {
 			name := strings.TrimSuffix(strings.TrimPrefix(file, "templates/"), ".html")
-			// A page of a Fleet can use the parts of the page with its name.
+			// A Fleet's page can use the definitions of the ordinary page with the same name.
 			from := cmp.Or(pages[strings.TrimPrefix(name, "fleet/")], base)
 			pages[name] = template.Must(template.Must(from.Clone()).ParseFS(templateFiles, file))
 		}
@@ -138,7 +138,8 @@ func parseTemplates() map[string]*template.Template {
 	return pages
 }
 
-// general returns the handler of a page about all topics and tenants, whatever its query says.
+// general returns the handler of a page that covers all topics and tenants. The user must be
+// allowed to view all of them, whatever the query says.
 func (s *site) general(show func(r *http.Request) (view, error)) http.HandlerFunc {
 	return s.render(func(r *http.Request) (view, error) {
 		if err := s.authorize(r, Action{Verb: View}); err != nil {
@@ -158,7 +159,8 @@ func (s *site) page(show func(r *http.Request) (view, error)) http.HandlerFunc {
 	})
 }
 
-// render returns a handler that answers with a view. show calls authorize itself.
+// render returns a handler that responds with the view that show returns. It checks no permission,
+// so show must call authorize.
 func (s *site) render(show func(r *http.Request) (view, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		v, err := show(r)
@@ -170,8 +172,9 @@ func (s *site) render(show func(r *http.Request) (view, error)) http.HandlerFunc
 	}
 }
 
-// change returns the handler of a form that changes something. do makes the change, and returns the
-// page that the browser sees next, relative to the overview, and the answer as JSON.
+// change returns the handler of a form that changes something. do makes the change. It returns the
+// page to which a browser is redirected, relative to the overview, and the data for a JSON
+// response.
 func (s *site) change(
 	verb Verb, do func(r *http.Request) (next string, data any, err error),
 ) http.HandlerFunc {
@@ -197,7 +200,7 @@ func (s *site) readForm(r *http.Request, verb Verb) error {
 	return s.authorize(r, on(verb, r.PostForm))
 }
 
-// fail answers with an error.
+// fail responds with an error, as a page or as JSON.
 func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {
 	answer := s.answerTo(r, err)
 	s.show(w, r, answer.status, view{
@@ -228,9 +231,10 @@ func (s *site) show(w http.ResponseWriter, r *http.Request, status int, v view) 
 	_, _ = w.Write(body.Bytes()) // the client may be gone
 }
 
-// showDirectionMarks spells out the characters in the text of a page that change the direction of
-// writing. One in a topic or a provider's code would reverse the page's own words. Attributes keep
-// them, because forms send them back. Templates escape all angle brackets that are not markup.
+// showDirectionMarks replaces the bidirectional control characters in a page's text with visible
+// escapes. Such a character in a topic or a provider's code would otherwise reverse the surrounding
+// words. Attributes are left unchanged, because forms send their values back. Tags can be
+// recognized by their angle brackets, because templates escape all others.
 func showDirectionMarks(page string) *bytes.Buffer {
 	shown := bytes.NewBuffer(make([]byte, 0, len(page)))
 	inTag := false
@@ -266,17 +270,20 @@ func wantsJSON(r *http.Request) bool {
 	return strings.Contains(accept, "application/json") && !strings.Contains(accept, "text/html")
 }
 
-// forPerson is the key in the context of a request that a Fleet makes to build a page for a person.
+// forPerson is a context key. It marks the JSON requests that a Fleet makes to its databases in
+// order to build an HTML page.
 type forPerson struct{}
 
-// wantsMore reports whether a response includes what scripts get only if they set a parameter to 1.
+// wantsMore reports whether the response should include an optional part. HTML pages always include
+// it, and JSON responses only if the parameter is true.
 func wantsMore(r *http.Request, q url.Values, parameter string) bool {
 	asked, _ := strconv.ParseBool(q.Get(parameter))
 	return asked || !wantsJSON(r) || r.Context().Value(forPerson{}) != nil
 }
 
-// goTo sends a browser to a page, which is a path relative to the overview. Other clients get data.
-// The Location is relative, because the handler does not know the address that the browser uses.
+// goTo redirects a browser to a page, given as a path relative to the overview. A JSON request gets
+// data instead. The Location is relative, because the handler does not know the address that the
+// browser uses.
 func goTo(w http.ResponseWriter, r *http.Request, page string, data any) {
 	if wantsJSON(r) {
 		w.Header().Set("Content-Type", "application/json")

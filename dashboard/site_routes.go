@@ -1,7 +1,7 @@
 package dashboard
 
-// routes returns the handlers of all paths. A POST changes something or reveals private data. A GET
-// never does. Tests call each of them without the right to do so, and from other sites.
+// routes returns the handlers of all paths. Only a POST may change something or reveal private
+// data. Tests call every route without permission, and from another origin.
 func (h *Handler) routes() map[string]methods {
 	return map[string]methods{
 		"/{$}":                  {get: h.general(h.overviewPage)},

@@ -9,13 +9,13 @@ import (
 	"gorm.io/gorm"
 )
 
-// suspect is a tenant that has most of the messages with a cause.
+// suspect is a tenant that owns most of the messages that have failed with one cause.
 type suspect struct {
 	Topic    string `json:"topic"`
 	Type     string `json:"type,omitempty"`
 	Category string `json:"category"`
 	Code     string `json:"code"`
-	Dead     bool   `json:"dead"` // the messages do not wait for a retry
+	Dead     bool   `json:"dead"` // the messages are dead rather than waiting for a retry
 	TenantID string `json:"tenant_id"`
 	Count    int64  `json:"count"`
 }
@@ -38,19 +38,21 @@ type blame struct {
 	reports bool // the messages were sent, and then reported as bounced or failed
 }
 
-// Blame returns the input for naming the tenant that has n messages of a topic's cause.
+// Blame returns the input of the template "blame" for a tenant that owns n of the failed messages
+// in a topic.
 func (l layout) Blame(topic, tenant string, n int64) blame {
 	return blame{Topic: topic, TenantID: tenant, Count: n, Page: l}
 }
 
-// For returns the blame for the messages with a category.
+// For returns a copy of b for messages that have failed with this category.
 func (b blame) For(category string) blame {
 	b.reports = category == "bounced" || category == "reported_failed"
 	return b
 }
 
-// Advised reports whether the page advises a pause of the tenant. The evidence is read only here,
-// because most pages name no tenant, and neither scripts nor mere viewers get advice.
+// Advised reports whether the page should suggest pausing the tenant. It reads the evidence on
+// demand, because most pages name no tenant, and neither scripts nor users who may not pause get
+// this advice.
 func (b blame) Advised() bool {
 	if !b.Page.May(Pause, b.Topic, b.TenantID) {
 		return false
@@ -66,31 +68,33 @@ func (b blame) Advised() bool {
 	return all.Blames(b.TenantID, b.reports)
 }
 
-// readSample returns the newest attempted records of a topic, which are kept like a diagnosis.
+// readSample returns the most recently attempted records of a topic. They are cached for at least
+// keepDiagnosis.
 func (h *Handler) readSample(ctx context.Context, topic string) (*health.Sample, error) {
 	return h.samples.of(topic, func(topic string) (*health.Sample, error) {
 		return health.ReadSample(h.db.WithContext(ctx), h.options.Plugin, topic)
 	})
 }
 
-// diagnosis says who is behind the problems of a topic.
+// diagnosis names the tenants that are responsible for a topic's problems.
 type diagnosis struct {
 	suspect suspect
 	bounces bounces
 
 	symptoms symptoms
-	failing  int64     // the number of failing messages at the time
-	until    time.Time // when it is made again
+	failing  int64     // the number of failing messages when the diagnosis was made
+	until    time.Time // when the diagnosis expires
 }
 
 // symptoms are the problems of a topic that a tenant can cause.
 type symptoms struct{ failing, rejecting, bouncing bool }
 
-// keepDiagnosis is how long a diagnosis is shown. It reads messages that the statistics have just
-// read, so making it for every refresh would double the load during an outage.
+// keepDiagnosis is how long a diagnosis is reused. Making one reads the same messages as the
+// statistics, so doing it for every refresh would double the load during an outage.
 const keepDiagnosis = time.Minute
 
-// diagnose finds the tenants behind the problems of the topics. An error costs only this hint.
+// diagnose finds the tenants that are responsible for each topic's problems. It ignores errors,
+// because the result is only a hint.
 func (h *Handler) diagnose(db *gorm.DB, now *snapshot) error {
 	last := now.diagnoses
 	now.diagnoses = map[string]diagnosis{}

@@ -11,21 +11,20 @@ import (
 // The size of a chart in units of its viewBox.
 const chartWidth, chartHeight = 240, 40
 
-// ageChart is how long the oldest message of a topic has waited, over the last hour. Line is the
-// path of an SVG.
+// ageChart shows how long the oldest message of a topic has waited, over the last hour. Line is an
+// SVG path.
 type ageChart struct {
 	Line string
 	Max  time.Duration
 }
 
-// newAgeChart draws a line through the samples of a topic. Where samples are missing, so is the
-// line.
+// newAgeChart draws a line through the samples of a topic, with gaps where samples are missing.
 func newAgeChart(samples []sample, topic string, now time.Time) ageChart {
 	c := ageChart{}
 	for _, s := range samples {
 		c.Max = max(c.Max, s.oldest[topic])
 	}
-	top := max(c.Max, slowAfter) // a second more or less is not worth a mountain
+	top := max(c.Max, slowAfter) // a minimum scale keeps short waits from looking like peaks
 	var line strings.Builder
 	var before time.Time
 	for _, s := range samples {
@@ -42,8 +41,8 @@ func newAgeChart(samples []sample, topic string, now time.Time) ageChart {
 	return c
 }
 
-// Shows reports whether a message has waited, and the line covers five minutes. The samples are
-// kept in memory, so there are none after a restart.
+// Shows reports whether the chart is worth showing: a message has waited, and the line covers five
+// minutes. The samples are kept in memory, so there are none after a restart.
 func (c ageChart) Shows() bool {
 	return c.Max >= time.Second && strings.Count(c.Line, "L") >= int(5*time.Minute/sampleInterval)
 }
@@ -57,7 +56,8 @@ type attemptChart struct {
 	AllFailed    int64
 }
 
-// newAttemptChart draws the attempts of a topic. The failed ones stand on the others.
+// newAttemptChart draws the attempts of a topic, with the failed ones stacked on the successful
+// ones.
 func newAttemptChart(minutes []outbox.MinuteStats, topic string, now time.Time) attemptChart {
 	c := attemptChart{}
 	for _, m := range minutes {

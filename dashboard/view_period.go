@@ -9,7 +9,7 @@ import (
 	"github.com/gorm-outbox/outbox/internal/health"
 )
 
-// maxRows is the number of causes and of tenants that the summary of a period has.
+// maxRows is the maximum number of causes, and of tenants, that the summary of a period lists.
 const maxRows = 10
 
 // period says what happened to a topic, a tenant or both between two times.
@@ -19,15 +19,15 @@ type period struct {
 
 	outbox.PeriodStats
 
-	Causes  []periodCause  `json:"causes"`  // the largest, with all their tenants and types
-	Tenants []periodTenant `json:"tenants"` // those with most affected messages
+	Causes  []periodCause  `json:"causes"`  // the most frequent, summed over tenants and types
+	Tenants []periodTenant `json:"tenants"` // those with the most affected messages
 
 	Earlier *earlier `json:"earlier,omitempty"` // nil if the request has not asked for it
 
 	Topic    string        `json:"-"`
 	TenantID string        `json:"-"`
 	Step     time.Duration `json:"-"`
-	Lifetime bool          `json:"-"` // it has all messages of a tenant, so its times mean nothing
+	Lifetime bool          `json:"-"` // it covers all of a tenant's messages; ignore From and To
 
 	scan scan
 }
@@ -36,7 +36,7 @@ type period struct {
 type earlier struct {
 	outbox.EarlierStats
 
-	Causes []periodCause `json:"causes"` // the largest, with all their tenants and types
+	Causes []periodCause `json:"causes"` // the most frequent, summed over tenants and types
 
 	first time.Time // when the oldest affected message was enqueued
 }
@@ -54,8 +54,8 @@ type periodTenant struct {
 	Affected int64  `json:"affected"`
 }
 
-// newPeriod returns the result of a scan for a page. The times of o must be whole minutes, so that
-// its links select what it has counted.
+// newPeriod converts the result of a scan for display. The times in o must be whole minutes, so
+// that the page's links select exactly the messages that were counted.
 func newPeriod(o outbox.PeriodOptions, stats outbox.PeriodStats, s scan) *period {
 	found := &period{
 		From: o.From, To: o.To, PeriodStats: stats, Topic: o.Topic, TenantID: o.TenantID,
@@ -73,7 +73,7 @@ func newPeriod(o outbox.PeriodOptions, stats outbox.PeriodStats, s scan) *period
 	if o.Earlier {
 		found.Earlier = newEarlier(o, stats.Earlier)
 	}
-	// There can be many causes, and a period may be cached.
+	// Drop the full lists, because they can be long and the period may be cached.
 	found.PeriodStats.Causes, found.PeriodStats.Earlier = nil, outbox.EarlierStats{}
 	return found
 }
@@ -89,7 +89,7 @@ func newEarlier(o outbox.PeriodOptions, stats outbox.EarlierStats) *earlier {
 	return e
 }
 
-// largestCauses joins the tenants and the types of each cause.
+// largestCauses sums each cause over its tenants and types, and returns the most frequent causes.
 func largestCauses(o outbox.PeriodOptions, groups []outbox.TenantFailures) []periodCause {
 	causes := []periodCause{}
 	for _, c := range firstRows(health.Causes(health.WithoutTypes(groups))) {
@@ -127,7 +127,8 @@ func (p *period) Counted() bool {
 	return !p.CountedSince.IsZero() && !p.CountedSince.After(p.From)
 }
 
-// Charts reports whether the pages of topics can show the period. They have all tenants.
+// Charts reports whether a topic's page can show this period. That page covers all tenants, and at
+// most maxPeriod.
 func (p *period) Charts() bool { return p.TenantID == "" && p.To.Sub(p.From) <= maxPeriod }
 
 // Messages returns the filter for the messages of the period. The pairs are further names and
@@ -146,7 +147,7 @@ func (p *period) Messages(pairs ...string) url.Values {
 	return filterQuery(q)
 }
 
-// Name returns the category and the code, or what it means to have none.
+// Name returns the category and the code, or a description for messages that were only delayed.
 func (c periodCause) Name() string {
 	if c.Category == "" {
 		return "Delayed without a failed attempt"
@@ -154,7 +155,7 @@ func (c periodCause) Name() string {
 	return errorName(c.Category, c.Code)
 }
 
-// summary is a period with the page of its database.
+// summary pairs a period with the layout of its database, which its links need.
 type summary struct {
 	*period
 	Page layout
@@ -172,7 +173,8 @@ type outcome struct {
 	Link    string // the list of exactly its messages; empty if no filter selects them
 }
 
-// outcome returns a count. q selects its messages, and may be nil.
+// outcome returns one count of the summary. It links to the messages that q selects, unless q is
+// nil or the count is zero.
 func (s summary) outcome(label string, n int64, partial bool, tone string, q url.Values) outcome {
 	o := outcome{Label: label, Count: n, Partial: partial}
 	if n > 0 {
@@ -189,7 +191,7 @@ func (s summary) Outcomes() []outcome {
 	partial := s.Partial()
 	waiting := s.Messages("status", "pending", "status", "processing")
 	dead := s.Messages("status", "rejected", "status", "failed", "status", "expired")
-	if s.Suppressed > 0 || partial { // the list would have suppressed messages too
+	if s.Suppressed > 0 || partial { // the list could include suppressed messages, unlike the count
 		dead = nil
 	}
 	return []outcome{
@@ -209,7 +211,8 @@ func (s summary) EarlierOutcomes() []outcome {
 	q := s.Messages("trouble_from", iso(s.From), "trouble_to", iso(s.To))
 	q.Set("to", iso(s.From))
 	q.Del("from")
-	if e.Complete && e.first.Unix() > 0 { // spares the list a scan of the rest of the table
+	// A lower bound keeps the list from scanning the rest of the table.
+	if e.Complete && e.first.Unix() > 0 {
 		q.Set("from", iso(e.first.Truncate(time.Minute)))
 	}
 	return []outcome{

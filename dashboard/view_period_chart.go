@@ -12,14 +12,14 @@ import (
 // maxBars keeps each bar of a chart wide enough to be clicked.
 const maxBars = 42
 
-// The lengths of bars, and the distances between the labels of a time axis.
+// steps are the possible durations of a bar, and the possible intervals between axis labels.
 var steps = []time.Duration{
 	time.Minute, 2 * time.Minute, 5 * time.Minute, 10 * time.Minute, 15 * time.Minute,
 	30 * time.Minute, time.Hour, 2 * time.Hour, 4 * time.Hour, 6 * time.Hour, 12 * time.Hour, day,
 	2 * day,
 }
 
-// stepFor returns the shortest step that divides a length into at most so many parts.
+// stepFor returns the shortest step that divides length into at most the given number of parts.
 func stepFor(length time.Duration, parts int) time.Duration {
 	i := slices.IndexFunc(steps, func(step time.Duration) bool {
 		return length <= time.Duration(parts)*step
@@ -34,7 +34,7 @@ func stepFor(length time.Duration, parts int) time.Duration {
 // Each of the two has its own scale.
 type periodChart struct {
 	Bars        []bar
-	Top, Bottom int64 // the ends of the scales
+	Top, Bottom int64 // the maximum of each scale
 }
 
 // bar is a bucket in a chart. The paths are for a viewBox of 1 by 100.
@@ -45,8 +45,8 @@ type bar struct {
 	SentPath, FailedPath, AffectedPath string
 	NoAttempts, NoMessages             bool       // no data, as opposed to zero
 	Label                              bool       // the axis shows its time
-	NearEnd                            bool       // on a narrow screen, a label has no room
-	Query                              url.Values // of its own page; nil if it is the only bar
+	NearEnd                            bool       // its label would not fit on a narrow screen
+	Query                              url.Values // zooms in on the bar; nil if it is the only one
 }
 
 // Chart draws the period.
@@ -82,7 +82,7 @@ func (p *period) Chart() periodChart {
 // Half returns the middle of the scale of attempts.
 func (c periodChart) Half() int64 { return c.Top / 2 }
 
-// Days reports whether the period is so long that its times need their day.
+// Days reports whether the period is longer than a day, so that its labels need a date.
 func (p *period) Days() bool { return p.To.Sub(p.From) > day }
 
 // roundScale returns a round, even number that is at least n.
@@ -96,8 +96,8 @@ func roundScale(n int64) int64 {
 	}
 }
 
-// height returns the height of a count in percent of the scale. A small count stays visible beside
-// thousands.
+// height returns the height of a count in percent of the scale. It is at least 2 for any count
+// above zero, so that small counts stay visible.
 func height(n, scale int64) float64 {
 	if n == 0 {
 		return 0

@@ -11,12 +11,12 @@ import (
 // earlierSpan is how far before a period its summary looks for sent messages.
 const earlierSpan = 2 * week
 
-// scan says how much a request may read for the summary of a period. A page first shows a quick
-// one. If that is partial, it asks once more, with the parameter long.
+// scan says how much a request may read for the summary of a period. A page first shows the result
+// of a quick scan. If that is partial, it makes one more request, with the parameter long.
 type scan struct {
 	earlier bool // it also reads the messages that were enqueued before the period
-	asked   bool // the request wants to be long
-	long    bool // and the Handler had room for it
+	asked   bool // the request has asked for a long scan
+	long    bool // the Handler has allowed the long scan
 }
 
 // beginScan returns the scan of a request for a page that does not refresh itself. The caller must
@@ -34,8 +34,8 @@ func (h *Handler) beginScan(r *http.Request) (s scan, end func()) {
 	return s, func() {}
 }
 
-// duration returns the ScanFor of a summary that begins now. A long one leaves time for its last
-// step and for the page.
+// duration returns the ScanFor of a summary that begins now, which is zero for a quick scan. A long
+// scan leaves a fifth of the remaining time for its last step and for rendering the page.
 func (s scan) duration(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok && s.long {
 		return max(0, time.Until(deadline)*4/5)
@@ -50,11 +50,11 @@ func (p *period) Unfinished() bool { return p.Partial() || p.Earlier != nil && !
 type continuation struct {
 	Action string
 	Query  url.Values
-	Busy   bool // the Handler has refused it, so only the user may ask again
+	Busy   bool // the Handler was too busy, so live.js must not submit it again
 }
 
-// continuation returns the form that continues some periods of a page, or nil if that would not
-// help. Periods may be nil.
+// continuation returns the form that asks for a long scan of a page's periods, or nil if none of
+// them would benefit. It skips nil periods.
 func (l layout) continuation(path string, q url.Values, periods ...*period) *continuation {
 	for _, p := range periods {
 		if p != nil && p.Unfinished() && p.scan.earlier && !p.scan.long {
@@ -64,8 +64,8 @@ func (l layout) continuation(path string, q url.Values, periods ...*period) *con
 	return nil
 }
 
-// Older returns the URL of the part that the summary has not reached, as a period of its own. It is
-// empty if the page can still continue by itself, or if that part is the whole period.
+// Older returns the URL of a summary for the older part that this one has not reached. It returns
+// "" if the page can still continue by itself, or if that part is the whole period.
 func (s summary) Older() string {
 	from, to := s.From, roundUp(s.Since, time.Minute)
 	switch {
