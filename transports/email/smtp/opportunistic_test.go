@@ -150,7 +150,7 @@ func TestAllowUnencryptedAuth(t *testing.T) {
 	}
 	_, err := smtp.New(cfg)
 	require.ErrorIs(t, err, outbox.ErrInvalid)
-	require.ErrorContains(t, err, "AllowUnencryptedAuth")
+	require.ErrorContains(t, err, "unencrypted")
 
 	cfg.AllowUnencryptedAuth = true
 	_, err = newSender(t, cfg).Send(t.Context(), mail())
