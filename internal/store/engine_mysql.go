@@ -16,7 +16,7 @@ import (
 // as strings, so that neither the time zone of the session nor the driver's options parseTime and
 // loc matter.
 //
-// An UPDATE cannot return rows, so the outbox's own writes are short transactions of two
+// An UPDATE cannot return rows, so most of the outbox's own writes are short transactions of two
 // statements. They are READ COMMITTED: under the default level, a claim would lock the gaps into
 // which applications insert.
 //

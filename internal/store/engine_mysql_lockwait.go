@@ -21,6 +21,10 @@ const (
 	// mysqlWaitLessOnce is a hint that limits the wait for a table lock for a single statement,
 	// outside the transactions of mysqlTransaction.
 	mysqlWaitLessOnce = `/*+ SET_VAR(lock_wait_timeout=%d) */`
+
+	// mysqlShortestWait is that hint for a statement that is repeated in a transaction if it times
+	// out. A hint cannot refer to the connection's own limit, so it has the lowest possible value.
+	mysqlShortestWait = `/*+ SET_VAR(lock_wait_timeout=1) */ `
 )
 
 // untilDeadline makes a SELECT or an UPDATE stop waiting for a table lock after the deadline of its

@@ -71,6 +71,8 @@ type layout struct {
 var layouts = []layout{
 	{"functions", outbox.Plugin{}, (*database).fill, functions},
 	{"pages", outbox.Plugin{}, nil, pages},
+	{"keeping sent records", outbox.Plugin{}, nil, singleOutcome},
+	{"with DeleteSent", outbox.Plugin{DeleteSent: true}, nil, singleOutcome},
 	{"with the index of message IDs", outbox.Plugin{}, addMessageIndex, byMessageID},
 	{"with Fair", outbox.Plugin{Fair: true}, addFairIndex, fair},
 	{"with Fair, and only paused records", outbox.Plugin{Fair: true}, keepOnlyPaused, fairDelivery},
