@@ -86,6 +86,7 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 func sizeFlags(flags *flag.FlagSet, z *workload.Sizes) {
 	flags.IntVar(&z.Messages, "n", 100_000, "`messages` in a drain and in a bulk enqueue")
 	flags.IntVar(&z.Background, "background", 1_000_000, "other `rows` in the table for F")
+	flags.IntVar(&z.Scheduled, "scheduled", 1_000_000, "the most scheduled `messages` in W")
 	flags.DurationVar(
 		&z.Period, "period", 5*time.Second,
 		"`duration` of A and L8; L200, Q200, E and G take twice as long",
@@ -99,7 +100,7 @@ func sizeFlags(flags *flag.FlagSet, z *workload.Sizes) {
 		"`time` after which a drain is stopped; its rate until then counts",
 	)
 	flags.DurationVar(&z.Backlog, "backlog", 2*time.Minute, "`duration` of P at the ideal rate")
-	flags.DurationVar(&z.Quiet, "quiet", 15*time.Second, "`duration` of Q5 and Q-mysql")
+	flags.DurationVar(&z.Quiet, "quiet", 15*time.Second, "`duration` of Q5, Q-mysql and W")
 }
 
 // useQuick sets the flags of quick that are not on the command line.
@@ -114,11 +115,12 @@ func useQuick(flags *flag.FlagSet) {
 }
 
 func (o options) check() error {
-	if o.sizes.Messages < 20 || o.sizes.Background < 1 || o.sizes.Period <= 0 ||
-		o.sizes.Limit <= 0 || o.sizes.Backlog <= 0 || o.sizes.Quiet <= 0 || o.runs < 1 {
+	if o.sizes.Messages < 20 || o.sizes.Background < 1 || o.sizes.Scheduled < 1 ||
+		o.sizes.Period <= 0 || o.sizes.Limit <= 0 || o.sizes.Backlog <= 0 || o.sizes.Quiet <= 0 ||
+		o.runs < 1 {
 		return errors.New(
-			"-n must be 20 or more, and -background, -period, -limit, -backlog, -quiet and -runs " +
-				"positive",
+			"-n must be 20 or more, and -background, -scheduled, -period, -limit, -backlog, " +
+				"-quiet and -runs positive",
 		)
 	}
 	if _, err := exec.LookPath(o.before); o.before != "" && err != nil {

@@ -40,6 +40,10 @@ const (
 	SentRows   Background = "sent"   // finished and kept
 	FutureRows Background = "future" // due within weeks
 	OtherRows  Background = "other"  // due, but of a topic without a worker
+
+	// ScheduledRows are due tomorrow, and spread over the contender's topics. If it uses ordering
+	// keys, each row has a key of its own. Only this library supports them.
+	ScheduledRows Background = "scheduled"
 )
 
 // Work configures a drain.

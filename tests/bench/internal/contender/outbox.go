@@ -47,12 +47,12 @@ var outboxes = []Definition{
 	},
 	{
 		Name: "outbox-order-10", About: "BatchSize 1000, and an ordering key out of 10 on every message",
-		Cases: walks, Open: outboxConfig{batchSize: 1000, ordered: 10}.open,
+		Cases: keyWalks, Open: outboxConfig{batchSize: 1000, ordered: 10}.open,
 	},
 	{
 		Name:  "outbox-order-10000",
 		About: "BatchSize 1000, and an ordering key out of 10,000 on every message",
-		Cases: walks, Open: outboxConfig{batchSize: 1000, ordered: 10_000}.open,
+		Cases: keyWalks, Open: outboxConfig{batchSize: 1000, ordered: 10_000}.open,
 	},
 	{
 		Name: "outbox-fair-1", About: "BatchSize 1000, Plugin{Fair: true} and 1 tenant",
@@ -71,7 +71,8 @@ var outboxes = []Definition{
 	},
 	{
 		Name: "outbox-order-each", About: "the defaults, and a random ordering key for each message",
-		Cases: []string{"Q5", "Q200", "S"}, Open: outboxConfig{ownKey: true}.open,
+		Cases: []string{"Q5", "Q200", "S", "W-idle", "W-10k", "W-1m", "W-mysql"},
+		Open:  outboxConfig{ownKey: true}.open,
 	},
 	{
 		Name:  "outbox-kafka",
@@ -86,13 +87,25 @@ var outboxes = []Definition{
 		Cases: []string{"Q5"}, Open: outboxConfig{rate: 1000}.open,
 	},
 	{
-		Name: "outbox-topics", About: "ten topics with batches of 100, of which one has messages",
-		Cases: []string{"Q5"}, Open: outboxConfig{perCall: 100, topics: 10}.open,
+		Name: "outbox-topics", About: "ten topics with batches of 1000 that wait 1 ms",
+		Cases: []string{"W-batch"},
+		Open:  outboxConfig{perCall: 1000, wait: time.Millisecond, topics: 10}.open,
+	},
+	{
+		Name: "outbox-topics-order", About: "ten topics, and a random ordering key for each message",
+		Cases: []string{"W-topics"}, Open: outboxConfig{ownKey: true, topics: 10}.open,
+	},
+	{
+		Name: "outbox-topics-fair", About: "ten topics, Plugin{Fair: true} and 1 tenant",
+		Cases: []string{"W-topics"}, Open: outboxConfig{tenants: 1, topics: 10}.open,
 	},
 }
 
-// walks are the cases for ordering keys and fair claims.
-var walks = []string{"C1", "X", "mysql-C1", "mariadb-C1"}
+// walks are the cases for fair claims, and keyWalks those for ordering keys.
+var (
+	walks    = []string{"C1", "X", "mysql-C1", "mariadb-C1"}
+	keyWalks = append([]string{"W-drain"}, walks...)
+)
 
 // outboxConfig holds the options that differ between the entries.
 type outboxConfig struct {
@@ -105,7 +118,7 @@ type outboxConfig struct {
 	tenants   int  // number of tenants, with fair claims; zero: a plain outbox
 
 	ownKey bool          // each message has an ordering key of its own
-	topics int           // at least so many topics, of which only the first has messages
+	topics int           // number of topics, which get messages in turn; zero: 1
 	rate   float64       // limit of messages per second; zero: none
 	wait   time.Duration // of a batch; zero: the default
 }
@@ -114,6 +127,14 @@ const (
 	topic      = "orders"
 	otherTopic = "mail"
 )
+
+// topicName returns the name of a topic by its number, which counts from zero.
+func topicName(i int) string {
+	if i <= 0 {
+		return topic
+	}
+	return fmt.Sprintf("%s-%d", topic, i)
+}
 
 // outboxed is an app that uses the outbox.
 type outboxed struct {
@@ -144,6 +165,9 @@ func (c *outboxed) Setup(ctx context.Context) error {
 
 func (c *outboxed) message(n int) outbox.Message {
 	m := outbox.Message{Topic: topic, Type: "order_placed", Payload: json.RawMessage(Payload(n))}
+	if c.cfg.topics > 0 {
+		m.Topic = topicName(n % c.cfg.topics)
+	}
 	if c.cfg.keys {
 		m.IdempotencyKey = fmt.Sprintf("order-%d", n)
 	}
@@ -173,6 +197,10 @@ func (c *outboxed) Bulk(ctx context.Context, from, to int) error {
 	for n := from; n < to; n++ {
 		messages = append(messages, c.message(n))
 	}
+	return c.enqueueAll(ctx, messages)
+}
+
+func (c *outboxed) enqueueAll(ctx context.Context, messages []outbox.Message) error {
 	return c.db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
 		_, err := outbox.EnqueueAll(tx, messages)
 		return err
@@ -196,7 +224,7 @@ func (c *outboxed) Drain(ctx context.Context, w Work) error {
 		transports[topic] = batch
 	}
 	for i := 1; i < max(w.Topics, c.cfg.topics); i++ {
-		transports[fmt.Sprintf("%s-%d", topic, i)] = transports[topic]
+		transports[topicName(i)] = transports[topic]
 	}
 	cfg := outbox.ProcessorConfig{
 		Transports: transports, BatchSize: c.cfg.batchSize, Concurrency: w.Concurrency,
@@ -227,8 +255,32 @@ func (c *outboxed) Drain(ctx context.Context, w Work) error {
 	return nil
 }
 
-// Background enqueues one message of the given kind and copies its row.
+// schedule enqueues ScheduledRows.
+func (c *outboxed) schedule(ctx context.Context, rows int) error {
+	const perTransaction = 1000
+	for from := 0; from < rows; from += perTransaction {
+		var messages []outbox.Message
+		for n := from; n < min(from+perTransaction, rows); n++ {
+			m := c.message(n)
+			m.Payload, m.Delay = json.RawMessage(Payload(template)), 24*time.Hour
+			if m.OrderingKey != "" {
+				m.OrderingKey = fmt.Sprintf("reminder-%d", n)
+			}
+			messages = append(messages, m)
+		}
+		if err := c.enqueueAll(ctx, messages); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Background enqueues one message of the given kind and copies its row. ScheduledRows differ from
+// each other, so it enqueues them all.
 func (c *outboxed) Background(ctx context.Context, kind Background, rows int) error {
+	if kind == ScheduledRows {
+		return c.schedule(ctx, rows)
+	}
 	if kind == SentRows && c.cfg.plugin.DeleteSent {
 		return nil
 	}

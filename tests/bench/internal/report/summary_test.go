@@ -19,10 +19,11 @@ func TestOverview(t *testing.T) {
 	o := Overview{{Title: "heading", Head: []string{"what", "one", "two"}, Rows: []Row{
 		{"ratio", []Cell{{Value: a, Plain: b}}},
 		{"others", []Cell{{Value: b, Minus: a}, {Value: a, Second: Ref{"L", "a", "p99"}}}},
+		{"divided", []Cell{{Value: b, Over: a}, {Value: a, Over: Ref{"L", "b", "missing"}}}},
 	}}}
 	require.Contains(t, o.Render(samples), "### heading")
 	require.Contains(t, strings.Join(strings.Fields(o.Render(samples)), " "),
-		"| ratio | 150 (0.50) | – | | others | 100 | 150 / 7.00 |")
+		"| ratio | 150 (0.50) | – | | others | 100 | 150 / 7.00 | | divided | 2.67 | – |")
 	require.True(t, o.Needs("L", "b"))
 	require.False(t, o.Needs("C", "b"))
 }

@@ -56,6 +56,12 @@ func (a *life) start(ctx context.Context) error {
 		a.app.Go(func() error { return a.transact(ctx, starting, rand.New(rand.NewPCG(seed, 0))) })
 	}
 	pause(ctx, a.Settle)
+	if a.CatchUp {
+		catching, cancel := context.WithTimeout(ctx, max(a.Limit, time.Minute))
+		defer cancel()
+		a.ledger.Wait(catching, int(a.started.Load()))
+		pause(ctx, a.Settle)
+	}
 	return nil
 }
 

@@ -39,6 +39,7 @@ type Task struct {
 	Period     time.Duration // Enqueue, Idle, Live: duration of the measurement
 	Rate       float64       // Produce, Live: transactions per second; Live: zero is full speed
 	Light      bool          // Live: see contender.Options; the table is not analyzed again
+	CatchUp    bool          // Live: let the worker deliver the warm-up, and then Settle again
 
 	Until       int           // Drain: stop when the ledger has this many handled messages
 	Limit       time.Duration // Drain: stop after this time; Live: the same for what is left

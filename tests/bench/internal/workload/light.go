@@ -12,17 +12,20 @@ import (
 // lights are the cases Q: what a message costs at an ordinary load, where it cannot share its
 // statements with many others.
 var lights = []Case{
-	light("Q5", server.PostgreSQL, 5), light("Q200", server.PostgreSQL, arrivals),
-	light("Q-mysql", server.MySQL, 5),
+	light("Q5", server.PostgreSQL, quietRate), light("Q200", server.PostgreSQL, arrivals),
+	light("Q-mysql", server.MySQL, quietRate),
 }
+
+// quietRate is the lowest load, in transactions per second. It takes long to see enough messages at
+// this rate, so its cases run once, for Sizes.Quiet.
+const quietRate = 5
 
 // lightRows is the number of sent rows in the table, unless Sizes.Background is lower.
 const lightRows = 100_000
 
 func light(name string, engine server.Engine, rate float64) Case {
-	slow := rate < arrivals // it takes long to see enough messages
 	return Case{
-		Engine: engine, Once: slow,
+		Engine: engine, Once: rate == quietRate,
 		Table: report.Table{
 			Case: name,
 			About: fmt.Sprintf("%v transactions a second with only a message, at random moments, "+
@@ -33,19 +36,23 @@ func light(name string, engine server.Engine, rate float64) Case {
 			}, costColumns...),
 		},
 		measure: func(ctx context.Context, s *trial.Session, z Sizes) (values, error) {
-			task := trial.Task{
-				Role: trial.Live, Light: true, Goroutines: lifeGoroutines, Rate: rate,
-				To: lifeMessages, Settle: 3 * z.Settle, Period: 2 * z.Period, Limit: z.Limit,
-			}
-			if slow {
-				task.Period = z.Quiet
-			}
 			if err := prepareSent(ctx, s, min(lightRows, z.Background)); err != nil {
 				return nil, err
 			}
-			return measureLight(ctx, s, task)
+			return measureLight(ctx, s, lightTask(z, rate))
 		},
 	}
+}
+
+func lightTask(z Sizes, rate float64) trial.Task {
+	task := trial.Task{
+		Role: trial.Live, Light: true, Goroutines: lifeGoroutines, Rate: rate,
+		To: lifeMessages, Settle: 3 * z.Settle, Period: 2 * z.Period, Limit: z.Limit,
+	}
+	if rate == quietRate {
+		task.Period = z.Quiet
+	}
+	return task
 }
 
 func measureLight(ctx context.Context, s *trial.Session, task trial.Task) (values, error) {

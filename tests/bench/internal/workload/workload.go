@@ -19,8 +19,9 @@ import (
 type Sizes struct {
 	Messages   int           // messages in a drain and in a bulk enqueue
 	Background int           // other rows in the table in F
+	Scheduled  int           // the most scheduled messages in a case of W
 	Period     time.Duration // duration of A and L8; L200, Q200, E and G take twice as long
-	Quiet      time.Duration // duration of Q at five messages a second
+	Quiet      time.Duration // duration of Q and W at five messages a second or none
 	Settle     time.Duration // time for workers to start before L, E and G are measured
 	Backlog    time.Duration // that the backlog of P takes at best
 	Limit      time.Duration // time after which a drain is stopped
@@ -82,7 +83,7 @@ func All() []Case {
 	)
 	moved := append([]Case{drains[0]}, lives...)
 	return slices.Concat(
-		on(server.PostgreSQL, 0, local), lights, on(server.PostgreSQL, roundTrip, moved),
+		on(server.PostgreSQL, 0, local), lights, waitings, on(server.PostgreSQL, roundTrip, moved),
 		on(server.MySQL, 0, moved), on(server.MySQL, roundTrip, moved), on(server.MariaDB, 0, moved),
 	)
 }
@@ -162,8 +163,15 @@ func prepare(ctx context.Context, s *trial.Session, messages int) error {
 
 // prepareSent creates the schema and a table that has been quiet since it sent its messages.
 func prepareSent(ctx context.Context, s *trial.Session, rows int) error {
+	return prepareResting(ctx, s, contender.SentRows, rows)
+}
+
+// prepareResting creates the schema and rows of a kind, in a table that has been quiet since.
+func prepareResting(
+	ctx context.Context, s *trial.Session, kind contender.Background, rows int,
+) error {
 	_, err := s.Run(ctx, trial.Task{
-		Role: trial.Prepare, Setup: true, Background: string(contender.SentRows), Rows: rows,
+		Role: trial.Prepare, Setup: true, Background: string(kind), Rows: rows,
 	})
 	if err != nil {
 		return err
