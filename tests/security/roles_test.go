@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"testing"
+	"time"
 
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/gorm-outbox/outbox"
@@ -126,7 +127,8 @@ func TestFairNeedsNoCatalog(t *testing.T) {
 			r.Exec(layout)
 			service, _, _ := grants(t)
 			r.Exec(service)
-			shop := r.Open(func(c *pgx.ConnConfig) { c.User = "shop" })
+			// These partitions have no indexes, so the server would spend seconds compiling a claim.
+			shop := r.Open(func(c *pgx.ConnConfig) { c.User = "shop" }, rig.Setting("jit", "off"))
 			r.Exec("REVOKE SELECT ON pg_class, pg_inherits, pg_partitioned_table FROM PUBLIC")
 			require.ErrorContains(t, shop.Exec("SELECT 1 FROM pg_class").Error, "42501")
 
@@ -135,6 +137,27 @@ func TestFairNeedsNoCatalog(t *testing.T) {
 
 			require.Empty(t, summary.LastError)
 			require.Equal(t, 3, r.Count("status = 'sent'"))
+		})
+	}
+}
+
+// The server would log every statement that it refuses. Here, the role's tracer fails the test.
+func TestScheduledKeysCauseNoRefusalWithoutTheCatalog(t *testing.T) {
+	for _, catalog := range []string{"pg_class", "pg_index", "pg_attribute", "pg_namespace"} {
+		t.Run(catalog, func(t *testing.T) {
+			r, as := withRoles(t, outbox.Plugin{}, "shop")
+			r.Enqueue(1500, outbox.Message{Delay: time.Hour}) // more than one step of a walk visits
+			r.Exec("UPDATE outbox SET ordering_key = 'booking:' || id")
+			r.Enqueue(1, outbox.Message{OrderingKey: "parcel"})
+			service, _, _ := grants(t)
+			r.Exec(service)
+			p := r.Processor(as("shop"), outbox.ProcessorConfig{})
+			r.Exec("REVOKE SELECT ON " + catalog + " FROM PUBLIC")
+
+			summary := p.ProcessAll(t.Context())
+
+			require.Empty(t, summary.LastError)
+			require.Equal(t, 1, summary.Sent)
 		})
 	}
 }

@@ -118,6 +118,24 @@ func TestRecentKeysAreClaimedInOrder(t *testing.T) {
 	})
 }
 
+// Another process can finish the last message of a key after it was listed.
+func TestAClaimOfSomeKeysContinuesAfterOneThatIsGone(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		for _, key := range []string{"a", "c", "d"} {
+			rig.Enqueue(t, db, outbox.Message{Topic: "email", OrderingKey: key})
+		}
+		r := store.ClaimRequest{
+			Topic: "email", Limit: 2, Run: 10, Lease: time.Minute, Token: "token",
+			Keys: []string{"d", "c", "b", "a"},
+		}
+		claims, next, err := queueOf(t, db, false).ClaimOrdered(t.Context(), r)
+		require.NoError(t, err)
+		require.Len(t, claims, 2)
+		require.Equal(t, "c", claims[1].OrderingKey)
+		require.NotEmpty(t, next, "the claim was full")
+	})
+}
+
 // A migration builds the optional indexes only on a small table. On a large one, messages are
 // delivered without them, and the statement that a worker would log creates them.
 func TestOptionalIndexesOfALargeTableAreLeftToTheOperator(t *testing.T) {
