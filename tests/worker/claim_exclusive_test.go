@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -211,34 +212,41 @@ func pointer(t time.Time) *time.Time {
 
 func TestRunIsFairToATopicThatComesLater(t *testing.T) {
 	t.Parallel()
-	const batch, senders = 50, 10
-	r := rig.New(t)
-	fill(r, "bulk", 10_000, "due")
-	var bulk atomic.Int64
-	begun := make(chan int64, 100)
-	p := r.Processor(r.Open(),
-		outbox.ProcessorConfig{BatchSize: batch, Concurrency: senders, Transports: map[string]outbox.Transport{
-			"bulk": outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
-				bulk.Add(1)
-				rig.Pass(time.Millisecond)
-				return "", nil
-			}),
-			"urgent": outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
-				begun <- bulk.Load()
-				return "", nil
-			}),
-		}})
-	r.Start(p)
-	r.Await("the backlog under way", func() bool { return bulk.Load() > 500 })
+	// In real time, the other claimers go on with the backlog for as long as the machine delays the
+	// statement that claims the urgent messages. In virtual time, a statement takes none.
+	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+		const batch, senders = 50, 10
+		fill(r, "bulk", 10_000, "due")
+		var bulk atomic.Int64
+		begun := make(chan int64, 100)
+		p := r.Processor(r.Open(), outbox.ProcessorConfig{
+			BatchSize: batch, Concurrency: senders, Transports: map[string]outbox.Transport{
+				"bulk": outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+					bulk.Add(1)
+					rig.Pass(time.Millisecond)
+					return "", nil
+				}),
+				"urgent": outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+					begun <- bulk.Load()
+					return "", nil
+				}),
+			}})
+		r.Start(p)
+		rig.Pass(50 * time.Millisecond)
 
-	r.Enqueue(10, outbox.Message{Topic: "urgent"})
-	committed := bulk.Load()
-
-	for range 10 {
-		passedBy := rig.Wait(r, "an urgent delivery", begun) - committed
-		// Four batches may wait, and each sender may have taken one that it has not begun.
-		require.LessOrEqual(t, passedBy, int64(4*batch+senders), "messages of the backlog that went first")
-	}
+		for range 10 { // at every phase of the claims
+			rig.Pass(time.Millisecond)
+			synctest.Wait()
+			r.Enqueue(1, outbox.Message{Topic: "urgent"})
+			committed := bulk.Load()
+			passedBy := rig.Wait(r, "an urgent delivery", begun) - committed
+			// Four batches may wait, and each sender may have taken one that it has not begun. The
+			// claims that find the urgent message also refill the half of the queue that is free.
+			require.LessOrEqual(t, passedBy, int64(4*batch+senders+2*batch),
+				"messages of the backlog that went first")
+		}
+		require.Less(t, bulk.Load(), int64(10_000), "the backlog has lasted")
+	})
 }
 
 // The pool has one connection and wraps it for prepared statements. The worker must not wait for a
