@@ -27,11 +27,13 @@ func oneEndpoint(cfg webhook.Config, load func() (url, token string)) (outbox.Tr
 	hooks, err := webhook.New(cfg)
 	return outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
 		url, token := load()
-		if url == "" {
-			return "", &policy.Failure{Category: policy.CategoryCredentials, Code: "settings"}
-		}
 		d.Recipient = url
-		return hooks.Send(context.WithValue(ctx, tokenKey{}, token), d)
+		id, err := hooks.Send(context.WithValue(ctx, tokenKey{}, token), d)
+		switch code := policy.FailureOf(err).Code; code {
+		case "bad_url", "scheme_not_allowed", "port_not_allowed": // retry until it is corrected
+			return "", &policy.Failure{Category: policy.CategoryCredentials, Code: code}
+		}
+		return id, err
 	}), err
 }
 
@@ -97,10 +99,12 @@ func TestEndpointSettingsThatDoNotWork(t *testing.T) {
 	moved := startTokenEndpoint(t, "token", func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, target.url, http.StatusPermanentRedirect)
 	})
+	forbidden := startTokenEndpoint(t, "token", func(http.ResponseWriter, *http.Request) {})
 	r := rig.New(t)
 	for _, c := range []struct{ url, status, category, code string }{
-		{"", "pending", "credentials", "settings"},
-		{strings.Replace(target.url, "//", "//shop:password@", 1), "rejected", "rejected", "bad_url"},
+		{"", "pending", "credentials", "bad_url"},
+		{forbidden.url, "pending", "credentials", "port_not_allowed"},
+		{strings.Replace(target.url, "//", "//shop:password@", 1), "pending", "credentials", "bad_url"},
 		{moved.url, "pending", "rejected", "redirect"},
 	} {
 		r.Enqueue(1, outbox.Message{Topic: "webhook"})
@@ -109,5 +113,5 @@ func TestEndpointSettingsThatDoNotWork(t *testing.T) {
 			c.status, c.category, c.code), c.code)
 		r.Exec("DELETE FROM outbox")
 	}
-	require.Zero(t, target.requests.Load())
+	require.Zero(t, target.requests.Load()+forbidden.requests.Load())
 }
