@@ -16,7 +16,7 @@ trap 'exit 130' INT TERM
 requirements $old_modules | awk '!seen[$1]++' >"$tmp/versions"
 {
 	grep '^go ' go.work
-	workspace_modules | while read -r dir; do echo "use \"$PWD/$dir\""; done
+	workspace_modules | while read -r dir; do (cd "$dir" && echo "use \"$PWD\""); done
 	awk '{ print "replace", $1, "=>", $1, $2 }' "$tmp/versions"
 } >"$tmp/go.work"
 cp go.work.sum "$tmp"
