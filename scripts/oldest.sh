@@ -14,6 +14,9 @@ trap 'exit 130' INT TERM
 # Only a replacement can select a lower version than the module of the tests requires.
 # shellcheck disable=SC2086 # one word per module
 requirements $old_modules | awk '!seen[$1]++' >"$tmp/versions"
+# The tests also use the SDK of OpenTelemetry, which compiles only with the API of its own release.
+otel=$(sed -n 's|^go.opentelemetry.io/otel ||p' "$tmp/versions")
+printf 'go.opentelemetry.io/otel/%s %s\n' sdk "$otel" sdk/metric "$otel" >>"$tmp/versions"
 {
 	grep '^go ' go.work
 	workspace_modules | while read -r dir; do (cd "$dir" && echo "use \"$PWD\""); done
