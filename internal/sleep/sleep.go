@@ -1,4 +1,4 @@
-// Package sleep provides delays that depend on a context.
+// Package sleep provides delays, most of which depend on a context.
 package sleep
 
 import (
@@ -18,6 +18,22 @@ func For(ctx context.Context, d time.Duration) {
 	case <-ctx.Done():
 	}
 }
+
+// After is like time.After, but returns a closed channel if d is not positive. With the race
+// detector, Go 1.26 can crash if several goroutines of a testing/synctest bubble receive from
+// expired timers at the same time.
+func After(d time.Duration) <-chan time.Time {
+	if d <= 0 {
+		return elapsed
+	}
+	return time.After(d)
+}
+
+var elapsed = func() <-chan time.Time {
+	c := make(chan time.Time)
+	close(c)
+	return c
+}()
 
 // Grace returns a context that has the values of parent, and is cancelled d after parent is done.
 func Grace(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
