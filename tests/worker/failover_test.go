@@ -62,12 +62,17 @@ func TestAWorkerLeavesConnectionsThatCannotWriteAnyMore(t *testing.T) {
 	require.Zero(t, readOnly, "the pool holds none of the old sessions")
 }
 
-// An app that calls ProcessOnce loses a few rounds at most.
+// An app that calls ProcessOnce loses no round, because the first heartbeat meets those sessions.
 func TestOnARoundForAScheduler(t *testing.T) {
 	t.Parallel()
 	r := rig.New(t)
 	db := r.Open()
 	p := r.Processor(db, outbox.ProcessorConfig{})
+	makeSessionsReadOnly(t, db, 4)
+	r.Enqueue(1, outbox.Message{})
+	require.Equal(t, outbox.Summary{Claimed: 1, Sent: 1}, rig.Counts(p.ProcessOnce(t.Context())))
+
+	// A round that follows at once writes no heartbeat, so its claim meets them.
 	makeSessionsReadOnly(t, db, 4)
 	r.Enqueue(1, outbox.Message{})
 	require.Equal(t, "25006", p.ProcessOnce(t.Context()).LastError)
