@@ -64,6 +64,17 @@ func TestAttachments(t *testing.T) {
 	require.Equal(t, "image/webp", files[0].ContentType)
 }
 
+func TestAnEmailIsAttachedAsAPlainFile(t *testing.T) {
+	const forwarded = "Subject: Hello\r\n\r\nHello\r\n"
+	files, err := sendFiles(t, email.Config{Open: opening(forwarded, "message/rfc822")},
+		email.Attachment{Ref: "a.eml"},
+		email.Attachment{Name: "a.eml", Content: []byte(forwarded), ContentType: "Message/RFC822; charset=utf-8"},
+	)
+	require.NoError(t, err)
+	want := email.File{Name: "a.eml", ContentType: "application/octet-stream", Content: []byte(forwarded)}
+	require.Equal(t, []email.File{want, want}, files)
+}
+
 func TestAttachmentNamesAreCleaned(t *testing.T) {
 	for name, want := range map[string]string{
 		"../../etc/passwd": "passwd", `C:\temp\a.pdf`: "a.pdf", "a\r\nBcc: b@example.test": "a__Bcc_ b@example.test",
