@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -23,8 +25,10 @@ type workerConfig struct {
 	Topics                 []string
 	BatchSize, Concurrency int
 	Lease, Timeout, Poll   time.Duration
+	StopTimeout            time.Duration // if set, SIGTERM also ends Run
 	Once                   bool          // one round, whose Summary is printed; else Run until standard input ends
 	Hang                   bool          // the handler never comes back
+	HangType               string        // the handler never comes back for messages of this type
 	Work                   time.Duration // how long the handler takes; zero: 1 to 5 ms
 }
 
@@ -48,7 +52,7 @@ func runWorker() error {
 	}
 	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
 		Transports: transports, BatchSize: cfg.BatchSize, Concurrency: cfg.Concurrency, Owner: cfg.Owner,
-		Lease: cfg.Lease, Timeout: cfg.Timeout, PollInterval: cfg.Poll,
+		Lease: cfg.Lease, Timeout: cfg.Timeout, PollInterval: cfg.Poll, StopTimeout: cfg.StopTimeout,
 	})
 	if err != nil {
 		return err
@@ -56,11 +60,17 @@ func runWorker() error {
 	if cfg.Once {
 		return json.NewEncoder(os.Stdout).Encode(p.ProcessOnce(context.Background()))
 	}
-	return p.Run(rig.WorkerContext())
+	ctx := rig.WorkerContext()
+	if cfg.StopTimeout > 0 {
+		var stop func()
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGTERM)
+		defer stop()
+	}
+	return p.Run(ctx)
 }
 
-func (c workerConfig) deliver(context.Context, outbox.Delivery) (string, error) {
-	if c.Hang {
+func (c workerConfig) deliver(_ context.Context, d outbox.Delivery) (string, error) {
+	if c.Hang || c.HangType != "" && d.Type == c.HangType {
 		select {}
 	}
 	if c.Work > 0 {
