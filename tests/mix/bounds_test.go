@@ -79,6 +79,9 @@ func (c config) pass(n, tenants, keys, perCall int) time.Duration {
 	if c.Deploys { // each replacement waits for its calls, and then for the next run of its scheduler
 		deploys := float64(took) / float64(deployEvery)
 		took += time.Duration(deploys * float64(c.idle()+c.CallTime+10*c.statement()))
+		if c.StopTimeout > 0 && keys > 0 { // a key waits for the retry of a message that was cut off
+			took += time.Duration((1 + deploys) * float64(backoff+poll))
+		}
 	}
 	return took
 }

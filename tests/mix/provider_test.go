@@ -153,7 +153,17 @@ func (p *provider) call(
 			p.noteFailedSample(ms[0])
 		}
 	})
-	time.Sleep(p.CallTime)
+	if p.StopTimeout == 0 {
+		time.Sleep(p.CallTime)
+	} else if p.cutOff(ctx) && err == nil && !slices.ContainsFunc(results, refused) {
+		results, err = nil, ctx.Err()
+		trace(p.t, "call of %v: cut off", ms)
+		p.locked(func() {
+			for i, m := range ms {
+				p.noteFailure(m, ds[i], err)
+			}
+		})
+	}
 	if err == errHang {
 		<-ctx.Done()
 	}
@@ -167,6 +177,19 @@ func (p *provider) call(
 	}
 	return results, err
 }
+
+// cutOff waits for the CallTime, and reports whether a stop has cancelled the call first. The
+// response to accepted messages is then lost, and a refusal arrives just in time.
+func (p *provider) cutOff(ctx context.Context) bool {
+	select {
+	case <-time.After(p.CallTime):
+		return false
+	case <-ctx.Done():
+		return true
+	}
+}
+
+func refused(r outbox.BatchResult) bool { return r.Err != nil }
 
 var (
 	errFlaky = &policy.Failure{Category: policy.CategoryUnknown, Code: "try_again"}

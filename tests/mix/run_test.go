@@ -110,12 +110,14 @@ func (r *run) work(ctx context.Context, p *process, cfg outbox.ProcessorConfig) 
 	}
 	if r.Scheduler {
 		processor.ProcessAll(life)
+		r.checkStop(life, p)
 		select {
 		case <-time.After(interval):
 		case <-ctx.Done():
 		}
 	} else {
 		err = processor.Run(life)
+		r.checkStop(life, p)
 	}
 	if ctx.Err() != nil {
 		return false
@@ -125,6 +127,18 @@ func (r *run) work(ctx context.Context, p *process, cfg outbox.ProcessorConfig) 
 		return assert.NoError(r.t, err)
 	}
 	return assert.NoError(r.t, err) && assert.Zero(r.t, totals.Lost+totals.Errors, "%v", totals)
+}
+
+// checkStop checks that a processor with a StopTimeout has stopped in time and left no lease.
+func (r *run) checkStop(life context.Context, p *process) {
+	if r.StopTimeout == 0 {
+		return
+	}
+	deploy, _ := life.Deadline()
+	assert.Less(r.t, time.Since(deploy), r.StopTimeout+2*time.Second, "stop: %s is late", p.owner)
+	var leased int64
+	assert.NoError(r.t, r.app.Table("outbox").Where("status = 'processing' AND lease_owner = ?", p.owner).Count(&leased).Error)
+	assert.Zero(r.t, leased, "stop: %s has left leases", p.owner)
 }
 
 func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
@@ -153,7 +167,7 @@ func (r *run) processorConfig(p *process) outbox.ProcessorConfig {
 	cfg := outbox.ProcessorConfig{
 		Topics:      map[string]outbox.TopicConfig{topic: r.topicConfig(transport, r.before)},
 		Transports:  map[string]outbox.Transport{otherTopic: single},
-		Concurrency: r.Senders, BatchSize: r.ClaimSize, PollInterval: poll, Lease: lease,
+		Concurrency: r.Senders, BatchSize: r.ClaimSize, PollInterval: poll, Lease: lease, StopTimeout: r.StopTimeout,
 		Backoff: policy.Backoff{Base: 2500 * time.Millisecond, Max: 2500 * time.Millisecond},
 		Owner:   p.owner, Logger: slog.New(slog.DiscardHandler),
 	}
