@@ -9,40 +9,34 @@ cd "$(dirname "$0")/.." || exit 1
 [ $# -gt 0 ] || set -- postgres-13 postgres-15 postgres-18 mysql-8.0.20 mysql-8.4 mysql-9.6 \
 	mariadb-10.11 mariadb-11.8 sqlite-3.38 galera group-replication
 
-# Everything that the planner, the catalog or the dialect can change: the contract, every protocol,
-# claims and their plans, schema and migrations, isolation levels, failover.
-postgres='TestContract|TestOneClaimNeverTakesMore|TestTheClaimRule|TestEveryProtocolCarries'
-postgres="$postgres|TestEveryStatementUsesTheTable|TestOutboxesInOne|TestPlans|TestSchema|TestIsolation"
-postgres="$postgres|TestWorkersUnder|TestWakeUp|TestClaims"
-postgres="$postgres|TestAClaimNeeds|TestAClaimUnder|TestTheStatements|TestSecurity_Roles"
-postgres="$postgres|TestEveryClaim|TestABurstIsNot|TestEachOutcomeOfABatch"
-# The subtests for other servers, which are on the second or the third level.
-others='(sqlite|mariadb|mysql|postgres_otherwise)'
+# packages SERVER: prints the packages with tests that its planner, catalog or dialect can change.
+# OUTBOX_ENGINE then skips their tests of other engines.
+packages() {
+	everywhere="worker schema operator enqueue declared failover"
+	case $1 in
+	postgres-*) echo contract "$everywhere" isolation security ;;
+	mysql-*) echo contract/mysql mysql "$everywhere" security ;;
+	mariadb-*) echo contract/mariadb mysql "$everywhere" ;;
+	galera | group-replication) echo cluster ;;
+	esac
+	# The oldest and the newest versions. Rows can only be counted from PostgreSQL 15 on.
+	case $1 in postgres-13 | postgres-15 | postgres-18 | mysql-8.0.20 | mysql-9.6) echo cost ;; esac
+}
 
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 chmod a+rx "$out" # nodes of a cluster run as another user
 
-# Packages with a TestMain have a server. Those without any of the tests would start it for nothing.
-on_postgres=$(for main in tests/*/main_test.go; do
-	grep -qE "^func ($postgres)" "${main%/*}"/*_test.go && basename "${main%/*}"
-done)
-packages=$on_postgres
-for server; do
-	case $server in postgres-* | sqlite-*) ;; *) packages="$on_postgres contract/mysql contract/mariadb mysql failover cluster" ;; esac
-done
-for package in $packages; do
+for package in $(for server; do packages "$server"; done | tr ' ' '\n' | sort -u); do
 	(cd tests && CGO_ENABLED=0 go test -vet=off -c -ldflags='-s -w' -tags cluster \
 		-o "$out/$(echo "$package" | tr / -).test" "./$package") || exit 1
 done
 
-# run PACKAGE [ARG]...: runs the test program of a package.
+# run PACKAGE: runs the test program of a package.
 run() {
-	package=$1
-	shift
-	echo "-- tests/$package"
-	(cd "tests/$package" && $as "$out/$(echo "$package" | tr / -).test" \
-		-test.v -test.timeout "${TIMEOUT:-15m}" "$@") || echo "FAILED: tests/$package"
+	echo "-- tests/$1"
+	(cd "tests/$1" && $as "$out/$(echo "$1" | tr / -).test" \
+		-test.v -test.timeout "${TIMEOUT:-15m}") || echo "FAILED: tests/$1"
 }
 as=
 
@@ -71,37 +65,31 @@ test_on() {
 		return
 	fi
 	if [ "$product" = sqlite ]; then
+		echo "-- tests/contract/libsqlite"
 		CGO_ENABLED=1 CGO_CFLAGS="-I$bin/../include" CGO_LDFLAGS="-L$bin/../lib -Wl,-rpath,$bin/../lib" \
 			OUTBOX_SQLITE_VERSION=$version go test -vet=off -v -count=1 -timeout "${TIMEOUT:-15m}" \
 			-tags libsqlite3,linked ./tests/contract/libsqlite || echo "FAILED: tests/contract/libsqlite"
 		return
 	fi
-	if [ "$product" = postgres ]; then
-		export OUTBOX_PG_BIN="$bin"
-		for package in $on_postgres; do
-			run "$package" -test.run "^($postgres)" \
-				-test.skip "/$others|//$others"
-		done
-		return
-	fi
-	export OUTBOX_MYSQL_BIN="$bin" OUTBOX_MARIADB_BIN="$bin"
-	run "contract/$product"
-	run mysql -test.run "./^$product\$"
-	run failover -test.run "./^$product\$"
+	case $product in
+	postgres) export OUTBOX_PG_BIN="$bin" ;;
+	mysql) export OUTBOX_MYSQL_BIN="$bin" ;;
+	mariadb) export OUTBOX_MARIADB_BIN="$bin" ;;
+	esac
+	export OUTBOX_ENGINE="$product"
+	for package in $(packages "$1"); do
+		run "$package"
+	done
 }
 
 # report SERVER: prints its row.
 report() {
 	log=$out/$1.log
-	passed=$(grep -c -- '--- PASS' "$log") failed=$(grep -c -- '--- FAIL' "$log")
 	if grep -q '^NOT RUN' "$log"; then
 		result="not run: $(sed -n 's/^NOT RUN: //p' "$log")"
 		touch "$out/failed"
-	elif grep -q '^FAILED' "$log" || [ "$passed" = 0 ]; then
-		result="FAILED: $failed of $((passed + failed)) tests"
-		touch "$out/failed"
 	else
-		result="$passed tests passed"
+		result=$(awk -f scripts/count-tests.awk "$log") || touch "$out/failed"
 	fi
 	printf '| %-18s | %s |\n' "$1" "$result"
 }
@@ -120,7 +108,8 @@ done
 wait
 
 for server; do
-	grep -q '^FAILED' "$out/$server.log" && cat "$out/$server.log"
+	grep -q '^FAILED' "$out/$server.log" &&
+		grep -vE '^=== (PAUSE|CONT|RUN)|^ *--- (PASS|SKIP)' "$out/$server.log"
 done
 printf '| %-18s | result |\n|---|---|\n' server
 for server; do

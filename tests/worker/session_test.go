@@ -69,6 +69,7 @@ func backends(r *rig.Rig, application, where string) []int {
 // session and expect nothing there.
 func TestNothingIsKeptInASession(t *testing.T) {
 	t.Parallel()
+	rig.Needs(t, "postgres")
 	own, err := pgtest.Start(pgtest.Options{Settings: map[string]string{
 		"logging_collector": "on", "log_min_duration_statement": "0", "log_statement": "all",
 		"log_line_prefix": "%%|%a|%p|",

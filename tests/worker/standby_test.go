@@ -14,6 +14,7 @@ import (
 func TestAnAbsentStandbyCostsNoAttempt(t *testing.T) {
 	t.Parallel()
 	rig.Long(t, "waits for claims to time out")
+	rig.Needs(t, "postgres")
 	own, err := pgtest.Start(pgtest.Options{Settings: map[string]string{
 		"synchronous_standby_names": "absent", "synchronous_commit": "local",
 	}})

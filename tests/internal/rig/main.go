@@ -62,6 +62,7 @@ func (s *shared) stop() {
 // a server starts one of its own.
 func Cluster(t testing.TB) *pgtest.Cluster {
 	t.Helper()
+	Needs(t, "postgres")
 	c, err := cluster()
 	require.NoError(t, err)
 	return c
