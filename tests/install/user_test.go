@@ -41,7 +41,7 @@ func (f folder) try(name string, args ...string) (string, error) {
 	}
 	command := exec.CommandContext(f.t.Context(), name, args...)
 	command.Dir = f.dir
-	command.Env = append(os.Environ(), f.env...)
+	command.Env = slices.Concat(environment, f.env)
 	output, err := command.CombinedOutput()
 	return strings.TrimSpace(string(output)), err
 }
