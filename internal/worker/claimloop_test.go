@@ -20,14 +20,14 @@ type walkingStore struct {
 	overlapped atomic.Bool
 }
 
-func (s *walkingStore) ClaimFair(ctx context.Context, r store.ClaimRequest) ([]*store.Claim, string, error) {
+func (s *walkingStore) ClaimFair(ctx context.Context, r store.ClaimRequest) ([]*store.Claim, store.Step, error) {
 	if s.claiming.Add(1) > 1 {
 		s.overlapped.Store(true)
 	}
 	defer s.claiming.Add(-1)
 	<-time.After(10 * time.Millisecond)
 	claims, _, err := s.fakeStore.ClaimFair(ctx, r)
-	return claims, s.next, err
+	return claims, store.Step{Next: s.next}, err
 }
 
 func TestFairClaimsOverlapOnlyIfEachVisitsAllTenants(t *testing.T) {

@@ -6,6 +6,7 @@ type move string
 const (
 	moveStep    move = "step"    // claim from the next keys or tenants
 	moveListed  move = "listed"  // claim from the next of the keys that were listed as due
+	moveAll     move = "all"     // claim the due records of all tenants at once, without a walk
 	moveRecent  move = "recent"  // claim the records that have recently become due
 	moveRest    move = "rest"    // claim nothing until the pause between two passes ends
 	moveRestart move = "restart" // claim nothing and end the pass, because nothing is due
@@ -13,6 +14,8 @@ const (
 
 // situation is what the next move of a walk depends on.
 type situation struct {
+	ordered    bool // the walk is over ordering keys, not tenants
+	limit      int  // the most records that the claim may take
 	exhaustive bool // the round must find any due record, so it takes no shortcut and no pause
 	listed     bool // the index by due time has just listed all due records
 	due        int  // the number of those records
@@ -26,8 +29,10 @@ func (s situation) next() move {
 	switch {
 	case s.listed && s.due == 0:
 		return moveRestart
-	case s.listed:
+	case s.listed && s.ordered:
 		return moveListed
+	case s.listed && s.due <= s.limit:
+		return moveAll
 	case s.exhaustive:
 		return moveStep
 	case (s.sparse || s.resting) && !s.lacksIndex:

@@ -28,10 +28,18 @@ func TestTheNextMoveOfAWalk(t *testing.T) {
 		{situation{listed: true}, moveRestart},
 		{situation{listed: true, exhaustive: true}, moveRestart},
 		{situation{listed: true, sparse: true, resting: true}, moveRestart},
+		{situation{ordered: true, listed: true}, moveRestart},
 
-		{situation{listed: true, due: 1}, moveListed},
-		{situation{listed: true, due: 99, exhaustive: true}, moveListed},
-		{situation{listed: true, due: 1, sparse: true, resting: true}, moveListed},
+		{situation{ordered: true, listed: true, due: 1, limit: 10}, moveListed},
+		{situation{ordered: true, listed: true, due: 99, limit: 10, exhaustive: true}, moveListed},
+		{situation{ordered: true, listed: true, due: 1, sparse: true, resting: true}, moveListed},
+
+		// Tenants need a walk only if their records compete for the claim.
+		{situation{listed: true, due: 10, limit: 10}, moveAll},
+		{situation{listed: true, due: 1, limit: 10, exhaustive: true}, moveAll},
+		{situation{listed: true, due: 1, limit: 10, sparse: true, resting: true}, moveAll},
+		{situation{listed: true, due: 11, limit: 10}, moveStep},
+		{situation{listed: true, due: 11, limit: 10, resting: true}, moveRecent},
 	} {
 		assert.Equal(t, c.want, c.given.next(), "%+v", c.given)
 	}

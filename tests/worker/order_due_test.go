@@ -2,7 +2,9 @@ package worker
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -13,6 +15,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -101,6 +104,7 @@ func (a *arrivals) Send(_ context.Context, d outbox.Delivery) (string, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	assert.NotContains(a.t, a.sent, d.ID, "it is sent twice")
 	a.sent[d.ID] = time.Now()
 	return "", nil
 }
@@ -178,7 +182,7 @@ func (a *arrivals) check(topics []string) {
 		m := outbox.Message{
 			Topic: topics[a.random.IntN(len(topics))], TenantID: fmt.Sprint("tenant", a.random.IntN(3)),
 		}
-		if a.random.IntN(4) > 0 {
+		if a.random.IntN(2) > 0 {
 			m.OrderingKey = fmt.Sprint([]string{"a", "m", "z"}[a.random.IntN(3)], n)
 		}
 		way := waysToArrive[n%len(waysToArrive)]
@@ -194,40 +198,70 @@ func (a *arrivals) check(topics []string) {
 	}
 }
 
+// surroundings are the circumstances in which messages arrive.
+type surroundings struct {
+	fresh       func(testing.TB) gorm.Dialector
+	fair        bool
+	workers     int
+	oldSnapshot bool
+	seed        uint64
+}
+
 func TestEveryMessageIsFoundWithinAPollIntervalBesideScheduledKeys(t *testing.T) {
-	for name, fresh := range map[string]func(testing.TB) gorm.Dialector{
-		"postgres": rig.Postgres, "sqlite": rig.SQLite,
+	for name, s := range map[string]surroundings{
+		"postgres":      {fresh: rig.Postgres, workers: 1, seed: 0},
+		"postgres/fair": {fresh: rig.Postgres, fair: true, workers: 2, oldSnapshot: true, seed: 1},
+		"sqlite":        {fresh: rig.SQLite, workers: 1, seed: 0},
+		"sqlite/fair":   {fresh: rig.SQLite, fair: true, workers: 1, seed: 1},
+		"mysql":         {fresh: rig.MySQL, workers: 2, oldSnapshot: true, seed: 2},
+		"mysql/fair":    {fresh: rig.MySQL, fair: true, workers: 2, oldSnapshot: true, seed: 3},
+		"mariadb/fair":  {fresh: rig.MariaDB, fair: true, workers: 1, seed: 4},
 	} {
-		for seed := range uint64(2) {
-			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
-				dialector := fresh(t)
-				synctest.Test(t, func(t *testing.T) { checkArrivals(t, dialector, seed) })
-			})
-		}
+		t.Run(name, func(t *testing.T) {
+			dialector := s.fresh(t)
+			synctest.Test(t, func(t *testing.T) { checkArrivals(t, dialector, s) })
+		})
 	}
 }
 
-func checkArrivals(t *testing.T, dialector gorm.Dialector, seed uint64) {
+func checkArrivals(t *testing.T, dialector gorm.Dialector, s surroundings) {
 	open := func() *gorm.DB {
 		db := rig.OpenGorm(t, dialector, gorm.Config{})
-		require.NoError(t, db.Use(outbox.Plugin{Fair: seed%2 == 1}))
+		require.NoError(t, db.Use(outbox.Plugin{Fair: s.fair}))
 		return db
 	}
-	a := &arrivals{t: t, db: open(), random: rand.New(rand.NewPCG(seed, 0)), sent: map[int64]time.Time{}}
+	a := &arrivals{t: t, db: open(), random: rand.New(rand.NewPCG(s.seed, 0)), sent: map[int64]time.Time{}}
+	if a.db.Name() == "mysql" {
+		rig.Exec(t, a.db, "ALTER TABLE outbox ADD INDEX outbox_recent (topic, sent_at, dead_at, due_at)")
+	}
 	topics := []string{"shared", "shared too", "own", "own too"}
-	cfg := outbox.ProcessorConfig{PollInterval: arrivalPoll, Topics: map[string]outbox.TopicConfig{}}
+	cfg := outbox.ProcessorConfig{
+		PollInterval: arrivalPoll, Topics: map[string]outbox.TopicConfig{}, Logger: slog.New(slog.DiscardHandler),
+	}
 	for i, topic := range topics {
 		cfg.Topics[topic] = outbox.TopicConfig{Transport: a, Concurrency: i / 2}
-		rig.Enqueue(t, a.db, outbox.Message{Topic: topic, OrderingKey: "later", Delay: time.Hour})
+		rig.Enqueue(t, a.db,
+			outbox.Message{Topic: topic, OrderingKey: "later", Delay: time.Hour},
+			outbox.Message{Topic: topic, TenantID: "later", Delay: time.Hour})
 	}
-	p, err := outbox.NewProcessor(open(), cfg)
-	require.NoError(t, err)
+	if s.oldSnapshot {
+		old := rig.Begin(t, a.db, &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+		rig.Count(t, old, "outbox")
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { _ = p.Run(ctx) })
 	defer running.Wait()
 	defer cancel()
+	var processors []*outbox.Processor
+	for range s.workers {
+		p, err := outbox.NewProcessor(open(), cfg)
+		require.NoError(t, err)
+		processors = append(processors, p)
+		running.Go(func() { _ = p.Run(ctx) })
+	}
 	a.wait()
 	a.check(topics)
-	require.Zero(t, p.Totals().Errors)
+	for _, p := range processors {
+		require.Zero(t, p.Totals().Errors)
+	}
 }

@@ -128,11 +128,11 @@ func TestAClaimOfSomeKeysContinuesAfterOneThatIsGone(t *testing.T) {
 			Topic: "email", Limit: 2, Run: 10, Lease: time.Minute, Token: "token",
 			Keys: []string{"d", "c", "b", "a"},
 		}
-		claims, next, err := queueOf(t, db, false).ClaimOrdered(t.Context(), r)
+		claims, step, err := queueOf(t, db, false).ClaimOrdered(t.Context(), r)
 		require.NoError(t, err)
 		require.Len(t, claims, 2)
 		require.Equal(t, "c", claims[1].OrderingKey)
-		require.NotEmpty(t, next, "the claim was full")
+		require.NotEmpty(t, step.Next, "the claim was full")
 	})
 }
 

@@ -39,6 +39,40 @@ func TestAPollLeavesOutLeasedRecordsWithKeys(t *testing.T) {
 	})
 }
 
+func TestAPollOfFairTopicsTellsWhatIsDueAndWhatWaits(t *testing.T) {
+	for _, engine := range rig.Engines {
+		t.Run(engine.Name, func(t *testing.T) {
+			db := engine.Open(t, gorm.Config{})
+			require.NoError(t, db.Use(outbox.Plugin{Fair: true}))
+			q := queueOf(t, db, true)
+			rig.Enqueue(t, db,
+				outbox.Message{Topic: "due"}, outbox.Message{Topic: "later", Delay: time.Hour},
+				outbox.Message{Topic: "both", TenantID: "a", Delay: time.Hour},
+				outbox.Message{Topic: "both", TenantID: "z"}, outbox.Message{Topic: "leased"},
+				outbox.Message{Topic: "key", OrderingKey: "k", Delay: time.Hour})
+			_, err := q.Claim(t.Context(), store.ClaimRequest{Topic: "leased", Limit: 1, Lease: time.Hour})
+			require.NoError(t, err)
+			want := map[string]store.Work{
+				"due": {Due: true}, "later": {Later: true}, "both": {Due: true, Later: true},
+				"key": {Ordered: true},
+			}
+			topics := []string{"due", "later", "both", "key", "leased", "empty"}
+			use := store.DueIndexes{Tenants: true}
+			found, _, err := q.TopicsWithDueWork(t.Context(), topics, use)
+			require.NoError(t, err)
+			require.Equal(t, want, found)
+			for _, topic := range topics {
+				found, _, err := q.TopicsWithDueWork(t.Context(), []string{topic}, use)
+				require.NoError(t, err)
+				require.Equal(t, want[topic], found[topic], topic)
+				due, err := q.CountDue(t.Context(), topic)
+				require.NoError(t, err)
+				require.Equal(t, want[topic].Due, due == 1, topic)
+			}
+		})
+	}
+}
+
 func TestAPollReadsLittleWhateverTheStatisticsSay(t *testing.T) {
 	t.Parallel()
 	for name, analyzed := range map[string]string{

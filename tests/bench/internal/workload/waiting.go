@@ -19,9 +19,13 @@ var waitings = []Case{
 	light("W-batch", server.PostgreSQL, quietRate),
 	lightBeside("W-topics", server.PostgreSQL, 10),
 	lightBeside("W-mysql", server.MySQL, 10_000),
+	lightBeside("W-mysql-index", server.MySQL, 10_000, addRecent),
 	drainBeside("W-drain-plain", 0),
 	drainBeside("W-drain-100k", 100_000),
 }
+
+// addRecent builds the index by due time, which MySQL's migration leaves to the operator.
+const addRecent = "ALTER TABLE outbox ADD INDEX outbox_recent (topic, sent_at, dead_at, due_at)"
 
 // prepareScheduled creates the schema and messages that are due tomorrow.
 func prepareScheduled(ctx context.Context, s *trial.Session, z Sizes, rows int) error {
@@ -58,13 +62,22 @@ func idleBeside(name string, scheduled int) Case {
 	}
 }
 
-// lightBeside is Q5 with scheduled messages instead of sent ones.
-func lightBeside(name string, engine server.Engine, scheduled int) Case {
+// lightBeside is Q5 with scheduled messages instead of sent ones. The changes are statements that
+// alter the table before the measurement.
+func lightBeside(name string, engine server.Engine, scheduled int, changes ...string) Case {
 	c := light(name, engine, quietRate)
 	c.About = beside(c.About, scheduled)
+	for _, change := range changes {
+		c.About += ", after " + change
+	}
 	c.measure = func(ctx context.Context, s *trial.Session, z Sizes) (values, error) {
 		if err := prepareScheduled(ctx, s, z, scheduled); err != nil {
 			return nil, err
+		}
+		for _, change := range changes {
+			if err := s.Exec(ctx, change); err != nil {
+				return nil, err
+			}
 		}
 		task := lightTask(z, quietRate)
 		task.CatchUp = true
