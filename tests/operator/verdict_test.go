@@ -32,6 +32,7 @@ type story struct {
 	scheduled     int // may be before enqueued
 	failed        int // the time of an attempt that was to be retried, or never
 	retry         int // when that retry was due
+	heldUntil     int // the due time that a hold of its tenant or type has given it, or never
 	ended         int // or never
 	status        outbox.Status
 	suppressed    bool
@@ -47,7 +48,7 @@ func drawStory(r *rand.Rand, healthy bool) story {
 	s := story{
 		topic: fmt.Sprint("topic-", r.IntN(2)), tenant: fmt.Sprint("tenant-", r.IntN(2)),
 		scheduled: pick(-700, -606, -605, -601, -600, -500, -306, -305, -301, -300, -200),
-		failed:    never, status: outbox.StatusSent, deleted: r.IntN(8) == 0,
+		failed:    never, heldUntil: never, status: outbox.StatusSent, deleted: r.IntN(8) == 0,
 	}
 	s.enqueued = s.scheduled - pick(0, 0, 0, -30, 100, 3*minutesPerDay, 20*minutesPerDay)
 	s.ended = s.due() + pick(0, 1, 5)
@@ -76,6 +77,9 @@ func drawStory(r *rand.Rand, healthy bool) story {
 	default:
 		s.report = []outbox.ReportStatus{outbox.ReportBounced, outbox.ReportFailed}[fate%2]
 		s.reported = s.ended + pick(0, 150)
+	}
+	if s.status == outbox.StatusPending && s.due() < 0 {
+		s.heldUntil = pick(never, never, -100, -2, 60, 60)
 	}
 	s.deleted = s.deleted && s.ended != never
 	return s
@@ -120,6 +124,13 @@ func (s story) troubledIn(p span) bool {
 	return s.status == outbox.StatusPending && overdue
 }
 
+// hiddenFrom reports whether a period's counts miss a held story. No index has the time at which it
+// was first due, so only the scan of the 14 days before the period can find it.
+func (s story) hiddenFrom(p span) bool {
+	return s.heldUntil != never && s.heldUntil > -5 && s.failed == never &&
+		s.enqueued < p.from-14*minutesPerDay
+}
+
 // record returns the columns that a story leaves behind.
 func (s story) record(at func(minute int) time.Time) map[string]any {
 	columns := map[string]any{
@@ -132,6 +143,9 @@ func (s story) record(at func(minute int) time.Time) map[string]any {
 	}
 	if s.failed != never {
 		columns["due_at"] = at(s.retry)
+	}
+	if s.heldUntil != never {
+		columns["due_before_hold"], columns["due_at"] = columns["due_at"], at(s.heldUntil)
 	}
 	switch {
 	case s.sent():
@@ -237,7 +251,7 @@ func (o pastOutbox) model(topic, tenant string, p span) (e expected) {
 			trouble = trouble || s.late() || s.dead() || s.report != "" || overdue
 			evidence = evidence || s.sent()
 		case s.enqueued < p.from:
-			add(&e.earlier, s, s.troubledIn(p))
+			add(&e.earlier, s, s.troubledIn(p) && !s.hiddenFrom(p))
 			evidence = evidence || s.sent() && recent && p.has(s.ended)
 		}
 	}
@@ -279,10 +293,13 @@ func (o pastOutbox) check(h http.Handler, topic, tenant string, p span) (verdict
 		}
 		records, err := outbox.List(o.db, outbox.ListOptions{Filter: f})
 		require.NoError(o.t, err)
-		require.Len(o.t, records, int(count), "%+v, %s", f, about)
 		for _, record := range records {
-			ids = append(ids, record.ID)
+			hidden := func(s story) bool { return s.id == record.ID && s.hiddenFrom(p) }
+			if !slices.ContainsFunc(o.stories, hidden) {
+				ids = append(ids, record.ID)
+			}
 		}
+		require.Len(o.t, ids, int(count), "%+v, %s", f, about)
 		slices.Sort(ids)
 		return ids
 	}
