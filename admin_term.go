@@ -15,8 +15,8 @@ import (
 // searchTerm is the text of a search in each of its possible meanings.
 type searchTerm struct {
 	word word.Word
-	// spellings are what a whole key or a recipient can be: the text, and with Words also the text
-	// without its invisible marks.
+	// spellings are compared with whole IDs, keys and recipients. The first is the text as it was
+	// typed. With Words, it is also tried without invisible marks, and with single spaces.
 	spellings   []string
 	id          int64    // zero if the text is no record ID
 	messageID   string   // empty if the text is no message ID
@@ -25,8 +25,14 @@ type searchTerm struct {
 
 func newSearchTerm(o SearchOptions) searchTerm {
 	t := searchTerm{word: word.New(o.Text), spellings: []string{o.Text}}
-	if visible := word.Visible(o.Text); o.Words && visible != o.Text && visible != "" {
-		t.spellings = append(t.spellings, visible)
+	if o.Words {
+		t.word = t.word.Loosely()
+		visible := word.Visible(o.Text)
+		for _, text := range []string{visible, word.SingleSpaced(visible)} {
+			if text != "" && !slices.Contains(t.spellings, text) {
+				t.spellings = append(t.spellings, text)
+			}
+		}
 	}
 	for _, text := range t.spellings {
 		if id, err := strconv.ParseInt(text, 10, 64); err == nil {
