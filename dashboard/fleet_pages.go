@@ -40,7 +40,8 @@ type place struct {
 // joinFailures merges the groups that have the same cause, because a provider's outage affects all
 // databases.
 func joinFailures(page *view, answered parts) {
-	all := failures{Query: page.Data.(failures).Query}
+	first := page.Data.(failures)
+	all := failures{Query: first.Query, last: first.last}
 	var evidence []health.Evidence
 	for _, p := range answered {
 		all.Groups = addGroups(all.Groups, p, p.Result.(failures).Groups)

@@ -36,8 +36,8 @@ var meanings = map[policy.Category]string{
 	"reported_failed": "The provider accepted the message, and then reported that it could not " +
 		"send it.",
 	"expired": "The message expired before it could be sent.",
-	"": "The topic was paused or stopped by its breaker, no processor was running, or other " +
-		"messages came first.",
+	"": "A pause, a rate or a breaker held the message back, no processor was running, or " +
+		"other messages came first.",
 }
 
 // meaning explains a category. It is empty for one that a transport has defined.

@@ -29,7 +29,8 @@ type period struct {
 	Step     time.Duration `json:"-"`
 	Lifetime bool          `json:"-"` // it covers all of a tenant's messages; ignore From and To
 
-	scan scan
+	scan   scan
+	alarms *alarms // nil without a verdict
 }
 
 // earlier says what happened in a period to the messages that were enqueued before it.
@@ -75,6 +76,7 @@ func newPeriod(o outbox.PeriodOptions, stats outbox.PeriodStats, s scan) *period
 	}
 	// Drop the full lists, because they can be long and the period may be cached.
 	found.PeriodStats.Causes, found.PeriodStats.Earlier = nil, outbox.EarlierStats{}
+	found.ByTopic = nil
 	return found
 }
 
@@ -85,7 +87,7 @@ func newEarlier(o outbox.PeriodOptions, stats outbox.EarlierStats) *earlier {
 			e.first = g.First
 		}
 	}
-	e.EarlierStats.Causes = nil
+	e.EarlierStats.Causes, e.ByTopic = nil, nil
 	return e
 }
 
@@ -194,16 +196,22 @@ func (s summary) Outcomes() []outcome {
 	if s.Suppressed > 0 || partial { // the list could include suppressed messages, unlike the count
 		dead = nil
 	}
+	tone := s.alarms.tone
 	return []outcome{
 		s.outcome("Sent at once", s.Sent, partial, "", nil),
-		s.outcome("Sent late or after a retry", s.Late, partial, "warn", s.Messages("late", "1")),
-		s.outcome("Still waiting", s.Waiting, partial, "", waiting),
-		s.outcome("Dead or expired", s.Dead, partial, "bad", dead),
-		s.outcome("Bounced", s.Bounced, partial, "bad", s.Messages("report", "bounced")),
-		s.outcome(
-			"Reported as failed", s.ReportedFailed, partial, "bad", s.Messages("report", "failed")),
+		s.outcome("Sent late or after a retry", s.Late, partial, tone("warn", "late"),
+			s.Messages("late", "1")),
+		s.outcome("Still waiting", s.Waiting, partial, tone("", "overdue"), waiting),
+		s.outcome("Dead or expired", s.Dead, partial, tone("bad", "dead", "expired"), dead),
+		s.outcome("Bounced", s.Bounced, partial, tone("bad", "bounced"),
+			s.Messages("report", "bounced")),
+		s.outcome("Reported as failed", s.ReportedFailed, partial, tone("bad", "reported_failed"),
+			s.Messages("report", "failed")),
 	}
 }
+
+// Empty reports whether no message that was enqueued in the period has been counted.
+func (p *period) Empty() bool { return p.Sent+p.Late+p.Waiting+p.Dead == 0 }
 
 // EarlierOutcomes returns the counts of the messages that were enqueued before the period.
 func (s summary) EarlierOutcomes() []outcome {
@@ -217,7 +225,7 @@ func (s summary) EarlierOutcomes() []outcome {
 	}
 	return []outcome{
 		s.outcome("Sent on time", e.Sent, !e.Complete, "", nil),
-		s.outcome("Overdue, dead or undelivered", e.Affected, !e.Complete, "bad", q),
+		s.outcome("Overdue, dead or undelivered", e.Affected, !e.Complete, s.alarms.earlierTone(), q),
 	}
 }
 

@@ -19,13 +19,17 @@ func TestFailuresSumUpAPeriod(t *testing.T) {
 		r.change(values{"due_at": longAgo}, ids...)
 		require.Contains(r, r.exits(exitOK, night...).stderr, "All clear: 3 messages were sent")
 
+		r.change(values{"report_status": "bounced"}, ids[0])
+		require.Contains(r, r.exits(exitOK, night...).stderr, "Minor trouble: 1 of 3 messages failed or ran late.")
+		r.change(values{"report_status": nil}, ids[0])
+
 		r.change(values{"sent_at": longAgo.Add(10 * time.Hour)}, ids[:2]...)
 		r.change(values{"created_at": longAgo.Add(-72 * time.Hour)}, ids[0])
 		got := r.exits(exitOK, night...)
 		require.Regexp(r, `^COUNT .*\n$`, got.stdout)
 		require.Contains(r, got.stderr, "1 sent at once, 1 sent late or after a retry")
 		require.Contains(r, got.stderr, "1 overdue, dead or undelivered in the period")
-		require.Contains(r, got.stderr, "Trouble: ")
+		require.Contains(r, got.stderr, "Trouble: In email, 2 of 3 messages ran late")
 		require.Empty(r, r.exits(exitOK, append(night, "--json")...).stderr)
 
 		for id, flags := range map[int64][]string{

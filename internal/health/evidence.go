@@ -12,9 +12,14 @@ import (
 type Evidence struct {
 	Filter  outbox.Filter // its EndedFrom and EndedTo are the period
 	Missing bool          // the database did not answer, so no other field but Filter is set
+	// Database is the name of the database, if there are several.
+	Database string
 
 	Dead, Failing int64 // the selected messages that are dead, and that wait for a retry
 	UnknownTopic  bool  // the filter's topic is not among those that are known to have messages
+
+	// DeadCauses and FailingCauses group the messages that Dead and Failing count.
+	DeadCauses, FailingCauses []outbox.FailureGroup
 
 	// Summed is what Stats covers, in whole minutes. Its To is zero if nothing was summed up.
 	Summed outbox.PeriodOptions

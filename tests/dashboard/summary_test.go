@@ -92,10 +92,10 @@ func TestASummaryContinuesByItself(t *testing.T) {
 	}, "id = 2500")
 	n.pass <- struct{}{}
 	page.Visit(n.url)
-	page.Await(`document.querySelector(".empty.bad") !== null`)
-	require.Contains(t, page.Text(".empty.bad"), "131042")
+	page.Await(`document.querySelector(".empty.minor") !== null`)
+	require.Contains(t, page.Text(".empty.minor"), "131042")
 	inspectSummary(page, "trouble")
-	page.Visit(browser.Eval[string](page, `document.querySelector(".numbers .bad a").href`))
+	page.Visit(browser.Eval[string](page, `document.querySelector(".numbers a").href`))
 	require.Contains(t, page.Text(".total"), "1 message matches.")
 }
 
