@@ -25,7 +25,7 @@ var (
 		height aria-label aria-current aria-pressed aria-hidden aria-describedby hidden data-live
 		viewBox preserveAspectRatio role d rx scope datetime title method action formaction value list
 		inputmode pattern autocomplete required maxlength placeholder selected tabindex max min step
-		checked open`)
+		checked open target`)
 )
 
 // A message can contain anything, and so can a link that somebody sends.
@@ -89,6 +89,9 @@ func requireOnlyTemplates(t *testing.T, path string, page *html.Node) {
 		}
 		for _, a := range n.Attr {
 			require.Contains(t, attributes, a.Key, "%s: <%s %s=%q>", path, n.Data, a.Key, a.Val)
+			if a.Key == "target" {
+				require.Equal(t, "_blank", a.Val, "%s: <%s>", path, n.Data)
+			}
 			if slices.Contains([]string{"href", "src", "action", "formaction"}, a.Key) {
 				require.Regexp(t, `^(\./|\.\./|#main$)`, a.Val, "%s: <%s>", path, n.Data)
 			}

@@ -23,7 +23,7 @@ type searchPosition struct {
 	pass  string
 	after int64 // the pass continues below this ID; zero at the beginning of the search
 	// reached is the enqueue time back to which the pass has searched, or zero if that is unknown.
-	// Once the search has ended, it is the enqueue time of the oldest record.
+	// Once the search has ended, it is the enqueue time of the oldest record, if the user may know.
 	reached time.Time
 }
 
@@ -108,8 +108,9 @@ func (s searched) NextPage() url.Values {
 
 // searchContinuation is the form that adds further matches to a page.
 type searchContinuation struct {
-	Fields url.Values
-	Auto   bool // live.js submits it
+	Fields  url.Values
+	Auto    bool // live.js submits it
+	Percent int  // how much of the search is done, or -1 if that is unknown
 }
 
 // Continuation returns the form that continues the page's search, or nil if the page is complete.
@@ -123,6 +124,9 @@ func (l layout) Continuation() *searchContinuation {
 	}
 	if c == nil {
 		return nil
+	}
+	if c.Percent = s.percent; l.Parts != nil {
+		c.Percent = l.Parts.progress()
 	}
 	s.asking(c.Fields).Set("long", "1")
 	if !s.First {
@@ -141,7 +145,7 @@ func (s searched) InPayloadPass() bool { return s.position.pass == passPayloads 
 func (s searched) Ended() bool { return s.position.pass == passEnded }
 
 // Oldest returns when the oldest stored record was enqueued, if the search has ended. It is zero if
-// there are no records.
+// there are no records, or if the user may not see all of them.
 func (s searched) Oldest() time.Time { return s.position.reached }
 
 // Period returns a filter with the times to which the search is narrowed.

@@ -30,6 +30,8 @@ type searchRun struct {
 	db      *gorm.DB
 	options outbox.SearchOptions
 
+	knowsOldest bool // the user may learn the time of the table's oldest record
+
 	searchPosition
 	records []outbox.Record
 	matches map[int64][]string
@@ -45,7 +47,7 @@ func (h *Handler) searchForPerson(r *http.Request, o outbox.SearchOptions) (sear
 	}
 	run := searchRun{
 		plugin: h.options.Plugin, db: h.db.WithContext(r.Context()), options: o,
-		searchPosition: position, matches: map[int64][]string{},
+		searchPosition: position, matches: map[int64][]string{}, knowsOldest: h.mayKnowOldest(r),
 	}
 	if !isContinued(r) {
 		if err := run.begin(); err != nil {
@@ -154,7 +156,10 @@ func (s *searchRun) step(count bool) error {
 	case deferred: // with a position, Search does not repeat the extra work of a first page
 		s.searchPosition = searchPosition{pass: passPayloads, after: math.MaxInt64}
 	default:
-		s.searchPosition = searchPosition{pass: passEnded, after: 1, reached: found.Oldest}
+		s.searchPosition = searchPosition{pass: passEnded, after: 1}
+		if s.knowsOldest { // a Fleet's form has the position, so the template cannot hide it
+			s.reached = found.Oldest
+		}
 	}
 	return nil
 }
@@ -191,6 +196,9 @@ func (s *searchRun) page(first bool) searched {
 	if s.pass != passEnded {
 		page.Next, page.TotalCapped = s.cursor(), !s.counted
 		page.Partial, page.Since = s.open(), s.reached
+	}
+	if page.Partial {
+		page.percent = s.progress()
 	}
 	return page
 }

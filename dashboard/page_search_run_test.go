@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -298,5 +300,70 @@ func TestAFleetContinuesInEveryDatabase(t *testing.T) {
 		require.NoError(t, dbs["US"].Exec("ALTER TABLE away RENAME TO outbox").Error)
 		form, _ = formWith(failed, searchOlder)
 		require.Contains(t, pageText(lastOf(proceed(t, f, submit(t, f, form)))), "US 9 messages match")
+	})
+}
+
+func TestOnlyThoseWhoSeeAllMessagesLearnTheOldest(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		_, short := open(t, Options{})
+		h, long := open(t, Options{Authorize: onlyAcme})
+		enqueue(t, short, 1, outbox.Message{Topic: "email", TenantID: "globex"})
+		backdate(t, short, 100*day)
+		spread(t, long, "gift", times(3, outbox.Message{Topic: "email", TenantID: "acme"})...)
+		f, err := NewFleet(map[string]*gorm.DB{"EU": short, "US": long}, Options{Authorize: onlyAcme, Reveal: revealSlowly})
+		require.NoError(t, err)
+		for _, page := range []*html.Node{search(t, h, "gift", "tenant", "acme"), search(t, f, "gift", "tenant", "acme")} {
+			require.Contains(t, pageText(page), "The search is complete")
+			require.NotRegexp(t, "oldest stored|No messages are stored", pageText(page))
+		}
+		page := search(t, f, "gift", "tenant", "acme")
+		form, _ := formWith(page, searchOlder)
+		require.Equal(t, searchPosition{after: 1}.cursor(), form.Get("after:EU"), "the position has no time")
+		require.Empty(t, attribute(withClass(page, "continue")[0], "data-percent"), "which would reveal it too")
+	})
+}
+
+func TestASearchShowsHowMuchOfItsTimeItHasCovered(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{Reveal: revealSlowly})
+		spread(t, db, "gift", times(4, outbox.Message{Topic: "email"})...)
+		exec(t, db, "UPDATE outbox SET created_at = "+shifted("'now'", "(id / 5000 * 10 - 50) || ' days'"))
+		percent := func(pairs ...string) float64 {
+			text := attribute(withClass(search(t, h, "gift", pairs...), "continue")[0], "data-percent")
+			n, err := strconv.ParseFloat(text, 64)
+			require.NoError(t, err)
+			return n
+		}
+		require.InDelta(t, 25, percent(), 1, "ten of forty days")
+		require.InDelta(t, 40, percent("from", iso(time.Now().Add(-25*day))), 1)
+	})
+}
+
+func TestAStoppedSearchIsNotLogged(t *testing.T) {
+	var log bytes.Buffer
+	h, db := open(t, Options{Logger: newLog(&log)})
+	ask := func(ctx context.Context) {
+		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/search", strings.NewReader("text=gift"))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		h.ServeHTTP(httptest.NewRecorder(), r)
+	}
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	ask(stopped)
+	require.Empty(t, log.String())
+	exec(t, db, "DROP TABLE outbox")
+	ask(t.Context())
+	require.Contains(t, log.String(), "dashboard query failed")
+}
+
+func TestPunctuationAroundASearchErasesNoMoreThanWasMeant(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{Reveal: revealAll})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", Payload: "Order 48213 of Ana Lima (ana@example.com)"})
+		enqueue(t, db, 1, outbox.Message{Topic: "letters", Recipient: "Ana Lima"})
+		require.Equal(t, []string{"1"}, listed(search(t, h, "48213,")))
+		require.Equal(t, []string{"2", "1"}, listed(search(t, h, "Ana  Lima")))
+		require.Empty(t, listed(search(t, h, "ana@example.com,")))
+		require.Empty(t, searchJSON(t, h, url.Values{"text": {"Ana  Lima"}})["records"], "without words")
 	})
 }

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -94,7 +95,10 @@ func TestASearchContinuesUntilItIsStopped(t *testing.T) {
 	require.Contains(t, page.Text(".records"), "review_request")
 	require.Contains(t, page.Text("#results"), "All messages since")
 	require.False(t, browser.Eval[bool](page, buttonIsShown))
-	page.Screenshot("search-running")
+	require.Equal(t, "Stop", page.Text(":focus"))
+	require.Less(t, browser.Eval[int](page, `document.querySelector(".progress progress").value`), 100)
+	require.Positive(t, browser.Eval[float64](page, `document.querySelector(".progress progress").position`))
+	lookAt(page, "search-running")
 
 	page.Press("Stop")
 	page.Await(buttonIsShown)
@@ -109,6 +113,11 @@ func TestASearchContinuesUntilItIsStopped(t *testing.T) {
 	require.Regexp(t, `(?s)review_request.*order_shipped.*order_confirmation`, page.Text(".records"))
 	require.NotContains(t, page.URL(), "48213")
 	lookAt(page, "search-ended")
+
+	hit := page.OpenIn("order_shipped", "email")
+	require.Contains(t, hit.URL(), "/messages/10000")
+	hit.Close()
+	require.Equal(t, "3 messages match.", page.Text(".total"), "the list is still there")
 }
 
 func TestAFleetsSearchContinuesWithoutAClick(t *testing.T) {
@@ -125,8 +134,33 @@ func TestAFleetsSearchContinuesWithoutAClick(t *testing.T) {
 	page.Await(`!document.querySelector("form.continue") && ` + searchHasEnded)
 	require.Regexp(t, `(?s)EU\s+3 messages match.*US\s+No message found`, page.Text("#results"))
 	lookAt(page, "search-fleet")
-	page.ClickIn("order_confirmation", "email")
-	require.Contains(t, page.URL(), "/databases/EU/messages/5000")
+	page.Press("Delete content")
+	require.Contains(t, browser.Eval[string](page, `document.activeElement.validationMessage`), "Select the messages")
+	require.Contains(t, page.Text(".final"), "select first")
+	require.Contains(t, page.OpenIn("order_confirmation", "email").URL(), "/databases/EU/messages/5000")
+}
+
+func TestAButtonThatNeedsTicksBlocksNothingElse(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	db := rig.OpenSQLite(t, gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	rig.Enqueue(t, db, slices.Repeat([]outbox.Message{{Topic: "email", OrderingKey: "order:48213"}}, 51)...)
+	home := serve(t, db, dashboard.Options{Timeout: time.Minute})
+	page := chromium.Open(t)
+	refused := func() {
+		searchFor(page, home, "48213")
+		page.Press("Delete content")
+		require.Equal(t, home+"search", page.URL())
+	}
+	refused()
+	page.Click("Cancel")
+	require.Contains(t, page.Text("h1"), "Cancel 50 messages")
+	refused()
+	page.Tick("Select record 51")
+	require.NotContains(t, page.Text(".final"), "select first")
+	page.Click("Delete content")
+	require.Contains(t, page.Text("h1"), "Delete the content of")
 }
 
 func TestWithoutScriptsAButtonContinuesASearch(t *testing.T) {

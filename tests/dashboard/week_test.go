@@ -202,7 +202,8 @@ func (w week) didItGoOut(page *browser.Page) {
 	require.Regexp(page, `(?s)The record with this ID.*order:1040:confirmation.*record ID`, page.Text("main"))
 	w.inspect(page, "search")
 
-	page.ClickIn("order_shipped", "email")
+	page = page.OpenIn("order_shipped", "email")
+	defer page.Close()
 	require.Contains(page, page.Text(".why"), "was sent at")
 	page.Click("Show private data")
 	require.Contains(page, page.Text("pre"), "img src=x onerror=alert(1)")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
@@ -20,6 +21,7 @@ import (
 type Page struct {
 	testing.TB
 	ctx     context.Context
+	close   context.CancelFunc // set only by OpenIn
 	console iter.Seq2[chromedp.ConsoleMessage, error]
 	status  int             // what the next document must have
 	refused map[string]bool // URLs of documents that were expected to have another status than 200
@@ -106,8 +108,38 @@ func (p *Page) Click(name string) {
 // ClickIn is like Click, but looks only in the first row of a table that contains the text.
 func (p *Page) ClickIn(row, name string) {
 	p.Helper()
-	element := fmt.Sprintf("//tr[contains(., %q)]", row) + clickable(name)
-	p.load("click "+name+" of "+row, chromedp.Click(element, chromedp.NodeVisible))
+	p.load("click "+name+" of "+row, chromedp.Click(inRow(row, name), chromedp.NodeVisible))
+}
+
+// OpenIn is like ClickIn for a link that opens a new tab, and returns that tab once it has loaded.
+func (p *Page) OpenIn(row, name string) *Page {
+	p.Helper()
+	ctx, cancel := context.WithTimeout(p.ctx, stepTimeout)
+	defer cancel()
+	opened := chromedp.WaitNewTarget(ctx, func(info *target.Info) bool { return strings.HasPrefix(info.URL, "http") })
+	p.do("click "+name+" of "+row, chromedp.Click(inRow(row, name), chromedp.NodeVisible))
+	select {
+	case id := <-opened:
+		tab := &Page{TB: p.TB, status: http.StatusOK, refused: map[string]bool{}}
+		tab.ctx, tab.close = chromedp.NewContext(p.ctx, chromedp.WithTargetID(id))
+		p.Cleanup(tab.close)
+		tab.console = chromedp.Console(tab.ctx)
+		tab.Await(`document.readyState === "complete" && location.protocol === "http:"`)
+		p.Cleanup(tab.Close)
+		return tab
+	case <-ctx.Done():
+		require.FailNow(p, "no tab was opened by "+name+" of "+row)
+		return nil
+	}
+}
+
+// Close closes a tab that OpenIn has returned. The test fails if its console has warnings or errors.
+func (p *Page) Close() {
+	p.Helper()
+	if p.ctx.Err() == nil {
+		require.Empty(p, p.complaints(), "the console of the browser")
+		p.close()
+	}
 }
 
 // ClickThrough clicks a link to a page that opens another page by itself, and waits for that one.
@@ -266,6 +298,11 @@ func clickable(name string) string {
 	return fmt.Sprintf(
 		`//*[self::a or self::button or self::summary][starts-with(normalize-space(.), %q)]`, name,
 	)
+}
+
+// inRow is like clickable, within the rows of a table that contain a text.
+func inRow(row, name string) string {
+	return fmt.Sprintf("//tr[contains(., %q)]", row) + clickable(name)
 }
 
 // field is the XPath of the fields with a label that begins with the text.
