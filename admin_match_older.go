@@ -9,7 +9,8 @@ import (
 	"gorm.io/gorm"
 )
 
-// searchKeysFor is how long a search reads the index of idempotency keys.
+// searchKeysFor is how long the first page of a search with Words reads the index of idempotency
+// keys for older matches. It does that only if the text has an ASCII letter or digit.
 const searchKeysFor = time.Second
 
 // matchOlder adds matches with IDs below before, which the scan has not reached, but which are
