@@ -161,76 +161,82 @@ func TestAnActionOnTickedMessages(t *testing.T) {
 }
 
 func TestManyMessagesNeedATypedNumber(t *testing.T) {
-	h, db := open(t, Options{})
-	fill(t, db, typeAbove+1)
-	page := get(t, h, "/redrive")
-	require.Contains(t, pageText(page), "Type 1001 to confirm")
-	require.Contains(t, pageText(page), "Over 10 min, 1.67/s")
-	form := preview(t, h, "/redrive", nil)
-	for _, typed := range []string{"", "1000", "1,001"} {
-		form.Set("typed", typed)
-		w := request(h, http.MethodPost, "/redrive", form)
-		require.Equal(t, http.StatusBadRequest, w.Code)
-		require.Contains(t, w.Body.String(), "Nothing was changed: type 1001")
-	}
-	form.Set("typed", "1001")
-	form.Set("rate", "20")
-	w := request(h, http.MethodPost, "/redrive", form, "Accept", "application/json")
-	require.Equal(t, http.StatusOK, w.Code, w.Body)
-	require.Contains(t, w.Body.String(), `"state":"finished","done":1001,"count":1001,"rate":20`)
-	stats, err := outbox.Stats(db)
-	require.NoError(t, err)
-	require.Greater(t, stats[0].Scheduled, int64(900), "the rate spreads them")
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		fill(t, db, typeAbove+1)
+		page := get(t, h, "/redrive")
+		require.Contains(t, pageText(page), "Type 1001 to confirm")
+		require.Contains(t, pageText(page), "Over 10 min, 1.67/s")
+		form := preview(t, h, "/redrive", nil)
+		for _, typed := range []string{"", "1000", "1,001"} {
+			form.Set("typed", typed)
+			w := request(h, http.MethodPost, "/redrive", form)
+			require.Equal(t, http.StatusBadRequest, w.Code)
+			require.Contains(t, w.Body.String(), "Nothing was changed: type 1001")
+		}
+		form.Set("typed", "1001")
+		form.Set("rate", "20")
+		w := request(h, http.MethodPost, "/redrive", form, "Accept", "application/json")
+		require.Equal(t, http.StatusOK, w.Code, w.Body)
+		require.Contains(t, w.Body.String(), `"state":"finished","done":1001,"count":1001,"rate":20`)
+		stats, err := outbox.Stats(db)
+		require.NoError(t, err)
+		require.Greater(t, stats[0].Scheduled, int64(900), "the rate spreads them")
+	})
 }
 
 func TestACountThatTakesTooLong(t *testing.T) {
-	h, db := open(t, Options{Timeout: 500 * time.Millisecond})
-	enqueue(t, db, 3, outbox.Message{Topic: "email"})
-	hang := 0 // the query that does not end in time
-	wait := func(tx *gorm.DB) {
-		if hang--; hang == 0 {
-			<-tx.Statement.Context.Done()
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{Timeout: 500 * time.Millisecond})
+		enqueue(t, db, 3, outbox.Message{Topic: "email"})
+		hang := 0 // the query that does not end in time
+		wait := func(tx *gorm.DB) {
+			if hang--; hang == 0 {
+				<-tx.Statement.Context.Done()
+			}
 		}
-	}
-	require.NoError(t, dbconn.Session(t.Context(), db).Callback().Query().Before("gorm:query").Register("hang", wait))
-	hang = 2 // after the messages without ordering keys
-	page := pageText(get(t, h, "/cancel"))
-	require.Contains(t, page, "Cancel more than 3 messages")
-	require.Contains(t, page, "Type 3 to confirm")
-	hang = 2
-	form := preview(t, h, "/cancel", nil)
-	require.Equal(t, http.StatusBadRequest, request(h, http.MethodPost, "/cancel", form).Code)
-	enqueue(t, db, 1, outbox.Message{Topic: "email"})
-	form.Set("typed", "3")
-	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/cancel", form).Code)
-	require.Equal(t, map[outbox.Status]int{"cancelled": 3, "pending": 1}, statuses(t, db))
+		require.NoError(t, dbconn.Session(t.Context(), db).Callback().Query().Before("gorm:query").Register("hang", wait))
+		hang = 2 // after the messages without ordering keys
+		page := pageText(get(t, h, "/cancel"))
+		require.Contains(t, page, "Cancel more than 3 messages")
+		require.Contains(t, page, "Type 3 to confirm")
+		hang = 2
+		form := preview(t, h, "/cancel", nil)
+		require.Equal(t, http.StatusBadRequest, request(h, http.MethodPost, "/cancel", form).Code)
+		enqueue(t, db, 1, outbox.Message{Topic: "email"})
+		form.Set("typed", "3")
+		require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/cancel", form).Code)
+		require.Equal(t, map[outbox.Status]int{"cancelled": 3, "pending": 1}, statuses(t, db))
+	})
 }
 
 func TestACountThatFindsNothingInTime(t *testing.T) {
-	h, db := open(t, Options{Timeout: 500 * time.Millisecond})
-	enqueue(t, db, 3, outbox.Message{Topic: "email"})
-	hang := true
-	wait := func(tx *gorm.DB) {
-		if hang && tx.Statement.Table == "outbox" {
-			<-tx.Statement.Context.Done()
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{Timeout: 500 * time.Millisecond})
+		enqueue(t, db, 3, outbox.Message{Topic: "email"})
+		hang := true
+		wait := func(tx *gorm.DB) {
+			if hang && tx.Statement.Table == "outbox" {
+				<-tx.Statement.Context.Done()
+			}
 		}
-	}
-	require.NoError(t, dbconn.Session(t.Context(), db).Callback().Query().Before("gorm:query").Register("hang", wait))
-	script := request(h, http.MethodGet, "/redact?topic=email", nil, "Accept", "application/json")
-	require.Equal(t, http.StatusServiceUnavailable, script.Code, "a count of zero would mislead it")
+		require.NoError(t, dbconn.Session(t.Context(), db).Callback().Query().Before("gorm:query").Register("hang", wait))
+		script := request(h, http.MethodGet, "/redact?topic=email", nil, "Accept", "application/json")
+		require.Equal(t, http.StatusServiceUnavailable, script.Code, "a count of zero would mislead it")
 
-	page := get(t, h, "/redact?topic=email")
-	require.Contains(t, pageText(page), "Delete the content of all matching messages")
-	require.Contains(t, pageText(page), "this dashboard stops it after 20 seconds")
-	hang = false
-	form := hiddenFields(page)
-	form.Set("typed", "0")
-	require.Equal(t, http.StatusBadRequest, request(h, http.MethodPost, "/redact", form).Code)
-	form.Set("typed", "all")
-	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/redact", form).Code)
-	require.Equal(t, map[outbox.Status]int{"cancelled": 3}, statuses(t, db))
-	require.Contains(t, pageText(get(t, h, "/operations/1")),
-		"3 messages have been redacted. Any that were in flight still have their content")
+		page := get(t, h, "/redact?topic=email")
+		require.Contains(t, pageText(page), "Delete the content of all matching messages")
+		require.Contains(t, pageText(page), "this dashboard stops it after 20 seconds")
+		hang = false
+		form := hiddenFields(page)
+		form.Set("typed", "0")
+		require.Equal(t, http.StatusBadRequest, request(h, http.MethodPost, "/redact", form).Code)
+		form.Set("typed", "all")
+		require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/redact", form).Code)
+		require.Equal(t, map[outbox.Status]int{"cancelled": 3}, statuses(t, db))
+		require.Contains(t, pageText(get(t, h, "/operations/1")),
+			"3 messages have been redacted. Any that were in flight still have their content")
+	})
 }
 
 // gate holds a purge after its first chunk until it is opened.

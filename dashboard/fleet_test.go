@@ -80,22 +80,24 @@ func TestEveryLinkOfAFleetLeadsToAPage(t *testing.T) {
 }
 
 func TestAFleetSaysWhereRecordsAre(t *testing.T) {
-	f, _, other := openFleet(t, everything)
-	text := pageText(get(t, f, "/failures"))
-	require.Contains(t, text, "4 messages, 1 cause")
-	require.Contains(t, text, "3 in EU · 1 in "+shard)
+	withoutHurry(t, func(t *testing.T) {
+		f, _, other := openFleet(t, everything)
+		text := pageText(get(t, f, "/failures"))
+		require.Contains(t, text, "4 messages, 1 cause")
+		require.Contains(t, text, "3 in EU · 1 in "+shard)
 
-	id := enqueue(t, other, 1, outbox.Message{Topic: "email", IdempotencyKey: "order-7"})
-	found := request(f, http.MethodPost, "/search", url.Values{"text": {"order-7"}}).Body.String()
-	path := databasePath(shard) + "/messages/" + itoa(id)
-	require.Contains(t, html.UnescapeString(found), path)
-	require.NotContains(t, found, "EU/messages/")
-	require.Contains(t, pageText(get(t, f, "/"+path)), "Database "+shard)
+		id := enqueue(t, other, 1, outbox.Message{Topic: "email", IdempotencyKey: "order-7"})
+		found := request(f, http.MethodPost, "/search", url.Values{"text": {"order-7"}}).Body.String()
+		path := databasePath(shard) + "/messages/" + itoa(id)
+		require.Contains(t, html.UnescapeString(found), path)
+		require.NotContains(t, found, "EU/messages/")
+		require.Contains(t, pageText(get(t, f, "/"+path)), "Database "+shard)
 
-	first := getJSON(t, f, "/messages")["databases"].([]any)[0].(map[string]any)
-	require.Equal(t, "EU", first["database"])
-	require.Len(t, first["result"].(map[string]any)["records"], 3)
-	require.Equal(t, http.StatusBadRequest, request(f, http.MethodGet, "/messages?id=x", nil).Code)
+		first := getJSON(t, f, "/messages")["databases"].([]any)[0].(map[string]any)
+		require.Equal(t, "EU", first["database"])
+		require.Len(t, first["result"].(map[string]any)["records"], 3)
+		require.Equal(t, http.StatusBadRequest, request(f, http.MethodGet, "/messages?id=x", nil).Code)
+	})
 }
 
 func TestAFleetPausesAndResumesAllDatabases(t *testing.T) {

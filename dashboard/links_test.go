@@ -34,30 +34,32 @@ func linkTo(t *testing.T, h http.Handler, path, text string) string {
 }
 
 func TestReportCountsLinkToWhatTheyCount(t *testing.T) {
-	for _, c := range []struct{ report, path, link string }{
-		{"failed", "/", "6 reported as failed in the last hour"},
-		{"failed", "/", "reported as failed"},
-		{"failed", "/topic?topic=sms", "6 reported as failed in the last hour"},
-		{"bounced", "/", "6 bounced in the last hour"},
-	} {
-		h, db := open(t, Options{})
-		enqueue(t, db, 2, outbox.Message{Topic: "sms"})
-		deliver(t, db, "sms", "web-1", nil)
-		enqueue(t, db, 1, outbox.Message{Topic: "sms"}) // sent in the last hour, but not counted
-		backdate(t, db, 2*time.Hour)
-		enqueue(t, db, 6, outbox.Message{Topic: "sms"})
-		deliver(t, db, "sms", "web-1", nil)
-		backdate(t, db, time.Minute)
-		require.NoError(t, db.Exec("UPDATE outbox SET report_status = ?, report_code = 'X131'", c.report).Error)
+	withoutHurry(t, func(t *testing.T) {
+		for _, c := range []struct{ report, path, link string }{
+			{"failed", "/", "6 reported as failed in the last hour"},
+			{"failed", "/", "reported as failed"},
+			{"failed", "/topic?topic=sms", "6 reported as failed in the last hour"},
+			{"bounced", "/", "6 bounced in the last hour"},
+		} {
+			h, db := open(t, Options{})
+			enqueue(t, db, 2, outbox.Message{Topic: "sms"})
+			deliver(t, db, "sms", "web-1", nil)
+			enqueue(t, db, 1, outbox.Message{Topic: "sms"}) // sent in the last hour, but not counted
+			backdate(t, db, 2*time.Hour)
+			enqueue(t, db, 6, outbox.Message{Topic: "sms"})
+			deliver(t, db, "sms", "web-1", nil)
+			backdate(t, db, time.Minute)
+			require.NoError(t, db.Exec("UPDATE outbox SET report_status = ?, report_code = 'X131'", c.report).Error)
 
-		list := linkTo(t, h, c.path, c.link)
-		require.Len(t, getJSON(t, h, list)["records"], 6, c.link)
-		page := get(t, h, list)
-		require.Contains(t, pageText(page), "Send again")
-		require.Equal(t, 6, strings.Count(pageText(page), "reported: X131"))
-		form := filterQuery(hiddenFields(page))
-		require.EqualValues(t, 6, getJSON(t, h, "/send-again?"+form.Encode())["count"], c.link)
-	}
+			list := linkTo(t, h, c.path, c.link)
+			require.Len(t, getJSON(t, h, list)["records"], 6, c.link)
+			page := get(t, h, list)
+			require.Contains(t, pageText(page), "Send again")
+			require.Equal(t, 6, strings.Count(pageText(page), "reported: X131"))
+			form := filterQuery(hiddenFields(page))
+			require.EqualValues(t, 6, getJSON(t, h, "/send-again?"+form.Encode())["count"], c.link)
+		}
+	})
 }
 
 func TestRecentLossesLinkToTheLastHour(t *testing.T) {

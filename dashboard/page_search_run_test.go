@@ -180,28 +180,30 @@ func TestAPageThatFillsInTheMiddleOfAResultLosesNothing(t *testing.T) {
 }
 
 func TestHitsInTheFormMustMatchAgain(t *testing.T) {
-	h, db := open(t, Options{Reveal: revealSlowly, Authorize: func(_ *http.Request, a Action) error {
-		if a.TenantID != "acme" {
-			return context.Canceled
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{Reveal: revealSlowly, Authorize: func(_ *http.Request, a Action) error {
+			if a.TenantID != "acme" {
+				return context.Canceled
+			}
+			return nil
+		}})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "acme", Payload: "gift"})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "globex", Payload: "gift"})
+		enqueue(t, db, 1, outbox.Message{Topic: "salaries", TenantID: "acme", Payload: "gift"})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "acme", Payload: "other"})
+		form := url.Values{
+			"text": {"gift"}, "tenant": {"acme"}, "long": {"1"}, "hits": {"1 2 3 4 5"},
+			"pass": {passEnded}, "after": {searchPosition{after: 1}.cursor()},
 		}
-		return nil
-	}})
-	enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "acme", Payload: "gift"})
-	enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "globex", Payload: "gift"})
-	enqueue(t, db, 1, outbox.Message{Topic: "salaries", TenantID: "acme", Payload: "gift"})
-	enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "acme", Payload: "other"})
-	form := url.Values{
-		"text": {"gift"}, "tenant": {"acme"}, "long": {"1"}, "hits": {"1 2 3 4 5"},
-		"pass": {passEnded}, "after": {searchPosition{after: 1}.cursor()},
-	}
-	require.Equal(t, []string{"1"}, listed(submit(t, h, form)))
-	for _, hits := range []string{"x", "-1", strings.Repeat("1 ", pageSize+1)} {
-		form.Set("hits", hits)
-		require.Equal(t, http.StatusBadRequest, request(h, http.MethodPost, "/search", form).Code)
-	}
-	form.Set("hits", "2")
-	form.Del("tenant")
-	require.Equal(t, http.StatusForbidden, request(h, http.MethodPost, "/search", form).Code)
+		require.Equal(t, []string{"1"}, listed(submit(t, h, form)))
+		for _, hits := range []string{"x", "-1", strings.Repeat("1 ", pageSize+1)} {
+			form.Set("hits", hits)
+			require.Equal(t, http.StatusBadRequest, request(h, http.MethodPost, "/search", form).Code)
+		}
+		form.Set("hits", "2")
+		form.Del("tenant")
+		require.Equal(t, http.StatusForbidden, request(h, http.MethodPost, "/search", form).Code)
+	})
 }
 
 func TestAThirdLongRequestKeepsItsHitsAndGetsTheButton(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -38,6 +39,16 @@ func open(t testing.TB, o Options) (*Handler, *gorm.DB) {
 	h, err := New(db, o)
 	require.NoError(t, err)
 	return h, db
+}
+
+// withoutHurry runs a test on a clock that stands still, so that no search, summary or count runs
+// out of time. The clock moves only when everything waits.
+func withoutHurry(t *testing.T, test func(t *testing.T)) {
+	now := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(now))
+		test(t)
+	})
 }
 
 // request sends a request to a handler. Each pair of headers is a name and a value.

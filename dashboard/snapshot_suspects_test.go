@@ -33,21 +33,23 @@ func TestAPauseIsAdvisedOnlyIfOtherTenantsDoBetter(t *testing.T) {
 		"DeleteSent, none lately":  {tenants{"acme": 5}, tenants{"globex": 12}, 10 * time.Minute, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, db := open(t, Options{})
-			sendWebhooks(t, db, c.sent)
-			breakEndpoint(t, db, c.failing)
-			if c.deletedSince > 0 {
-				exec(t, db, "DELETE FROM outbox WHERE status = 'sent'")
-				exec(t, db, "DELETE FROM outbox_minutes")
-				exec(t, db, "INSERT INTO outbox_minutes (minute, topic, sent, failed) VALUES (?, 'webhook', 5, 0)",
-					time.Now().Add(-c.deletedSince).Unix()/60)
-			}
-			for _, path := range []string{"/", "/failures", "/topic?topic=webhook"} {
-				page := pageText(get(t, h, path))
-				require.Contains(t, page, "12 of them for globex", path)
-				require.Equal(t, c.advised, strings.Contains(page, "Pause this tenant"), path)
-			}
-			require.Len(t, getJSON(t, h, "/failures")["suspects"], 1)
+			withoutHurry(t, func(t *testing.T) {
+				h, db := open(t, Options{})
+				sendWebhooks(t, db, c.sent)
+				breakEndpoint(t, db, c.failing)
+				if c.deletedSince > 0 {
+					exec(t, db, "DELETE FROM outbox WHERE status = 'sent'")
+					exec(t, db, "DELETE FROM outbox_minutes")
+					exec(t, db, "INSERT INTO outbox_minutes (minute, topic, sent, failed) VALUES (?, 'webhook', 5, 0)",
+						time.Now().Add(-c.deletedSince).Unix()/60)
+				}
+				for _, path := range []string{"/", "/failures", "/topic?topic=webhook"} {
+					page := pageText(get(t, h, path))
+					require.Contains(t, page, "12 of them for globex", path)
+					require.Equal(t, c.advised, strings.Contains(page, "Pause this tenant"), path)
+				}
+				require.Len(t, getJSON(t, h, "/failures")["suspects"], 1)
+			})
 		})
 	}
 }

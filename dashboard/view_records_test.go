@@ -32,20 +32,22 @@ func TestARowShowsTheReportAndOnlyFailedAttempts(t *testing.T) {
 }
 
 func TestActionsFollowTheResultsWithTheIrreversibleOnesApart(t *testing.T) {
-	h, db := open(t, Options{})
-	enqueue(t, db, 1, outbox.Message{Topic: "email", IdempotencyKey: "order:77"})
-	var order []string
-	for n := range search(t, h, "77").Descendants() {
-		if n.Data == "table" {
-			order = append(order, "results")
-		} else if attribute(n, "formaction") != "" {
-			order = append(order, attribute(n.Parent, "class")+": "+pageText(n))
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", IdempotencyKey: "order:77"})
+		var order []string
+		for n := range search(t, h, "77").Descendants() {
+			if n.Data == "table" {
+				order = append(order, "results")
+			} else if attribute(n, "formaction") != "" {
+				order = append(order, attribute(n.Parent, "class")+": "+pageText(n))
+			}
 		}
-	}
-	require.Equal(t, []string{
-		"results", "bar: Redrive…", "bar: Send again…",
-		"bar final: Cancel…", "bar final: Delete content…", "bar final: Purge…",
-	}, order)
+		require.Equal(t, []string{
+			"results", "bar: Redrive…", "bar: Send again…",
+			"bar final: Cancel…", "bar final: Delete content…", "bar final: Purge…",
+		}, order)
+	})
 }
 
 func TestARefreshCountsOnlyItsPage(t *testing.T) {

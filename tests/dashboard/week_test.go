@@ -146,7 +146,8 @@ func (w week) countAttempts() {
 	rig.Exec(w.t, w.db, "DELETE FROM outbox_minutes WHERE topic = 'email'")
 	var rows []map[string]any
 	for at := w.now.Truncate(time.Hour).AddDate(0, 0, -5); at.Before(w.now); at = at.Add(30 * time.Minute) {
-		sent, failed := 6+min(at.Hour(), 24-at.Hour()), 0
+		hour := int(at.Sub(w.outage).Abs().Hours()) % 24 // the outage is at night, whenever this runs
+		sent, failed := 6+min(hour, 24-hour), 0
 		if !at.Before(w.outage) && at.Sub(w.outage) < 2*time.Hour {
 			sent, failed = 0, 1
 		} else if at.Sub(w.outage) == 2*time.Hour {
@@ -193,6 +194,7 @@ func (w week) inspect(page *browser.Page, name string) {
 func (w week) didItGoOut(page *browser.Page) {
 	page.Fill("ID, key", w.order)
 	page.Click("Search")
+	settle(page)
 	require.Equal(page, w.order, page.Value("ID, key"))
 	require.NotContains(page, page.URL(), "?")
 	require.Contains(page, page.Text(".total"), "2 messages match.")
@@ -212,6 +214,7 @@ func (w week) didItGoOut(page *browser.Page) {
 func (w week) whatHappened(page *browser.Page) {
 	page.Click("email")
 	page.Click("Last day")
+	settle(page)
 	const summary = `Sent at once\s+102\s+Sent late or after a retry\s+36\s+Still waiting\s+0\s+Dead or expired\s+0\s+Bounced\s+22`
 	require.Regexp(page, summary, page.Text("#history"))
 	require.Regexp(page, `(?s)Delayed without a failed attempt.*32.*network / 421.*4`, page.Text(".breakdown"))
@@ -228,10 +231,12 @@ func (w week) whatHappened(page *browser.Page) {
 	w.inspect(page, "day")
 	browser.Eval[any](page, bar+".focus()")
 	page.Enter()
+	settle(page)
 	require.Regexp(page, `Sent at once\s+0\s+Sent late or after a retry\s+20`, page.Text("#history"))
 	require.Equal(page, tokyo.Format("2006-01-02T15:04"), page.Value("From"))
 	w.inspect(page, "hour")
 	page.Click("Last week")
+	settle(page)
 	require.Contains(page, page.Text(".history"), "no data before")
 	w.inspect(page, "week")
 
@@ -242,6 +247,7 @@ func (w week) whatHappened(page *browser.Page) {
 	}
 	page.Fill("Topic", "email")
 	page.Enter()
+	settle(page)
 	require.Contains(page, page.Text("main"), "4 attempts failed in this period")
 	require.Regexp(page, `Sent late or after a retry\s+36`, page.Text("main"))
 	require.NotContains(page, page.Text("main"), "No failures")
@@ -265,6 +271,7 @@ func (w week) whoseFault(page *browser.Page) {
 	page.Press("Filter by")
 	page.Fill("Tenant", bouncingTenant)
 	page.Enter()
+	settle(page)
 	require.Contains(page, page.Text("main"), "20 messages of this tenant bounced, most often with 5.1.1")
 	w.inspect(page, "failures-tenant")
 	page.Click("20 messages")
