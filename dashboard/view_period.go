@@ -225,7 +225,8 @@ func (s summary) EarlierOutcomes() []outcome {
 	}
 	return []outcome{
 		s.outcome("Sent on time", e.Sent, !e.Complete, "", nil),
-		s.outcome("Overdue, dead or undelivered", e.Affected, !e.Complete, s.alarms.earlierTone(), q),
+		s.outcome("Overdue, dead or undelivered", e.Affected, !e.Complete,
+			s.alarms.earlierTone(), q),
 	}
 }
 
