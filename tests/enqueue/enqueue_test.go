@@ -7,9 +7,9 @@ import (
 	"net/url"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/proxy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -46,13 +46,13 @@ func TestLostReplyToCommit(t *testing.T) {
 		})
 		return r, err
 	}
+	ctx, expire := testnet.Expiring(t)
 	network.OnClient(func(chunk []byte) {
 		if bytes.Contains(bytes.ToLower(chunk), []byte("commit")) {
 			network.SwallowReplies(true)
+			network.BeforeNextReply(expire)
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
 	first, err := block(ctx)
 	require.Error(t, err, "the reply to COMMIT was lost")
 	require.True(t, first.New)

@@ -149,7 +149,10 @@ func TestAnErrorThatCannotBeStoredIsRecordedAllTheSame(t *testing.T) {
 // wait.
 func TestAnIdleWorkerAsksOnceInAnInterval(t *testing.T) {
 	t.Parallel()
-	r := rig.New(t)
+	rig.Bubble(t, idleForTenIntervals)
+}
+
+func idleForTenIntervals(t *testing.T, r *rig.Rig) {
 	r.Enqueue(10, outbox.Message{})
 	statements := &rig.StatementLog{}
 	p := r.Processor(r.Open(statements.Record), outbox.ProcessorConfig{

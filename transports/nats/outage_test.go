@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/nats"
 	"github.com/gorm-outbox/outbox/transports/transporttest"
@@ -36,8 +37,8 @@ func TestMissingPermissionIsFound(t *testing.T) {
 	s := startServer(t)
 	stream(t, connect(t, s.ClientURL()))
 	js := connect(t, s.ClientURL(), client.UserInfo("limited", password))
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-	defer cancel()
+	ctx, expire := testnet.Expiring(t)
+	js.Conn().SetErrorHandler(func(*client.Conn, *client.Subscription, error) { expire() })
 	f := failed(ctx, t, newTransport(t, nats.Config{JetStream: js}))
 	require.Equal(t, policy.CategoryCredentials, f.Category)
 	require.Equal(t, "permission_violation", f.Code)

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	watermilllib "github.com/ThreeDotsLabs/watermill"
@@ -130,7 +131,9 @@ func TestMetadataWithoutAttributes(t *testing.T) {
 }
 
 // TestPublisherThatIgnoresItsContext is one that knows no contexts: it costs its attempts their time and a bounded number of goroutines.
-func TestPublisherThatIgnoresItsContext(t *testing.T) {
+func TestPublisherThatIgnoresItsContext(t *testing.T) { synctest.Test(t, publishPastTheDeadline) }
+
+func publishPastTheDeadline(t *testing.T) {
 	answer := make(chan struct{})
 	var inside sync.WaitGroup
 	inside.Add(2)

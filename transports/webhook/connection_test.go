@@ -252,35 +252,66 @@ func TestHanging(t *testing.T) {
 		"hints for ever": {drips("HTTP/1.1 103 Early Hints\r\n\r\n"), "http", true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newRawServer(t, c.handle)
-			url := c.scheme + "://" + s.Addr().String()
-			cfg := s.config()
+			// serve calls reached when the client's first bytes have arrived.
+			serve := func(reached func()) (webhook.Config, string) {
+				s := newRawServer(t, func(s *rawServer, conn net.Conn) {
+					c.handle(s, notifyingConn{conn, sync.OnceFunc(reached)})
+				})
+				return s.config(), c.scheme + "://" + s.Addr().String()
+			}
 			want := policy.Failure{Category: policy.CategoryTimeout, Code: "timeout", OutcomeUnknown: c.sent}
-			ctx, cancel := context.WithTimeout(context.Background(), 150*time.Millisecond)
-			defer cancel()
+			ctx, expire := testnet.Expiring(t)
+			cfg, url := serve(func() { time.AfterFunc(150*time.Millisecond, expire) })
 			requireEnds(t, ctx, cfg, url, want)
 
+			// The transport's own Timeout is real, so an attempt counts only if it got that far.
+			var reached atomic.Bool
+			cfg, url = serve(func() { reached.Store(true) })
 			cfg.Timeout = 150 * time.Millisecond
-			requireEnds(t, context.Background(), cfg, url, want)
+			got := sendToTheEnd(t, context.Background(), cfg, url)
+			for tries := 1; !reached.Load() && tries < 20; tries++ {
+				got = sendToTheEnd(t, context.Background(), cfg, url)
+			}
+			require.Equal(t, want, got)
 
 			cancelled, cancel := context.WithCancel(context.Background())
-			time.AfterFunc(150*time.Millisecond, cancel)
+			defer cancel()
+			cfg, url = serve(func() { time.AfterFunc(150*time.Millisecond, cancel) })
 			want.Code = "canceled"
-			requireEnds(t, cancelled, s.config(), url, want)
+			requireEnds(t, cancelled, cfg, url, want)
 		})
 	}
 }
 
-// requireEnds checks that Send ends after about 150 ms. The upper limit allows for a busy machine.
+// notifyingConn calls a function whenever it has read something.
+type notifyingConn struct {
+	net.Conn
+	read func()
+}
+
+func (c notifyingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.read()
+	}
+	return n, err
+}
+
 func requireEnds(t *testing.T, ctx context.Context, cfg webhook.Config, url string, want policy.Failure) {
+	t.Helper()
+	require.Equal(t, want, sendToTheEnd(t, ctx, cfg, url))
+}
+
+// sendToTheEnd checks that Send ends after about 150 ms. The upper limit allows for a busy machine.
+func sendToTheEnd(t *testing.T, ctx context.Context, cfg webhook.Config, url string) policy.Failure {
 	t.Helper()
 	began := time.Now()
 	_, err := newTransport(t, cfg).Send(ctx, delivery(url))
 	took := time.Since(began)
-	require.Equal(t, want, failure(t, err))
 	require.Equal(t, policy.Transient, policy.Classify(err))
 	require.Greater(t, took, 100*time.Millisecond)
 	require.Less(t, took, 2*time.Second)
+	return failure(t, err)
 }
 
 // TestNothingWasSent makes attempts that fail before the request is written.
@@ -346,12 +377,11 @@ func TestNothingIsLogged(t *testing.T) {
 // continue to wait for it.
 func TestConnectingEndsWithTheAttempt(t *testing.T) {
 	left := make(chan struct{})
+	ctx, expire := testnet.Expiring(t)
 	s := newRawServer(t, func(_ *rawServer, conn net.Conn) {
-		_, _ = io.Copy(io.Discard, conn)
+		_, _ = io.Copy(io.Discard, notifyingConn{conn, expire})
 		close(left)
 	})
-	ctx, cancel := context.WithTimeout(context.Background(), 150*time.Millisecond)
-	defer cancel()
 	_, err := newTransport(t, s.config()).Send(ctx, delivery("https://"+s.Addr().String()))
 	require.Equal(t, "timeout", failure(t, err).Code)
 	select {

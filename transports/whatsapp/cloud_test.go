@@ -311,9 +311,12 @@ func TestAYesThatDribbles(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-	defer cancel()
-	id, err := at(t, whatsapp.CloudConfig{BaseURL: d.URL}).Send(ctx, delivery)
+	ctx, expire := testnet.Expiring(t)
+	client := &http.Client{Transport: tripper(func(r *http.Request) (*http.Response, error) {
+		defer expire() // once the status has arrived
+		return d.Client().Transport.RoundTrip(r)
+	})}
+	id, err := at(t, whatsapp.CloudConfig{BaseURL: d.URL, Client: client}).Send(ctx, delivery)
 	require.NoError(t, err)
 	require.Empty(t, id)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/pgtest"
 	"github.com/gorm-outbox/outbox/tests/internal/proxy"
 	"github.com/jackc/pgx/v5"
@@ -33,8 +34,8 @@ func TestLostAnswerToCommit(t *testing.T) {
 	require.NoError(t, err)
 
 	swallowOnCommit(p)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
+	ctx, expire := testnet.Expiring(t)
+	p.BeforeNextReply(expire)
 	require.ErrorIs(t, tx.Commit(ctx), context.DeadlineExceeded)
 
 	witness := connect(t, direct.String())

@@ -3,12 +3,14 @@ package resend_test
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/mail"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -218,24 +220,22 @@ func TestNewRefuses(t *testing.T) {
 }
 
 func TestNoAnswer(t *testing.T) {
-	briefly := func() context.Context {
-		ctx, cancel := context.WithTimeout(context.Background(), 150*time.Millisecond)
-		t.Cleanup(cancel)
-		return ctx
-	}
 	p := startProvider(t)
 	unknown := policy.Failure{Category: policy.CategoryTimeout, Code: "timeout", OutcomeUnknown: true}
 
-	p.behave(hang)
-	_, err := newSender(t, p.URL).Send(briefly(), message())
+	unanswered, expire := testnet.Expiring(t)
+	p.behave(func(w http.ResponseWriter, r *http.Request) { expire(); hang(w, r) })
+	_, err := newSender(t, p.URL).Send(unanswered, message())
 	requireFailure(t, err, policy.Transient, unknown)
 
+	halfAnswered, expireLater := testnet.Expiring(t)
 	p.behave(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
 		_ = http.NewResponseController(w).Flush()
+		time.AfterFunc(50*time.Millisecond, expireLater) // usually while the client reads the body
 		hang(w, r)
 	})
-	_, err = newSender(t, p.URL).Send(briefly(), message())
+	_, err = newSender(t, p.URL).Send(halfAnswered, message())
 	requireFailure(t, err, policy.Transient, unknown)
 
 	p.behave(func(w http.ResponseWriter, _ *http.Request) { panic(http.ErrAbortHandler) })
@@ -253,13 +253,19 @@ func TestNoAnswer(t *testing.T) {
 		policy.Failure{Category: policy.CategoryTimeout, Code: "canceled", OutcomeUnknown: true},
 	)
 
-	client := &http.Client{Transport: &http.Transport{}, Timeout: 50 * time.Millisecond}
-	t.Cleanup(client.CloseIdleConnections)
-	impatient, err := resend.New(resend.Config{APIKey: apiKey, BaseURL: p.URL, Client: client})
-	require.NoError(t, err)
-	p.behave(hang)
-	_, err = impatient.Send(context.Background(), message())
-	requireFailure(t, err, policy.Transient, unknown)
+	// The client's own timeout needs virtual time, and so a connection in memory.
+	synctest.Test(t, func(t *testing.T) {
+		silent := func(context.Context, string, string) (net.Conn, error) {
+			conn, server := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, server) }()
+			return conn, nil
+		}
+		client := &http.Client{Transport: &http.Transport{DialContext: silent}, Timeout: 50 * time.Millisecond}
+		impatient, err := resend.New(resend.Config{APIKey: apiKey, BaseURL: p.URL, Client: client})
+		require.NoError(t, err)
+		_, err = impatient.Send(context.Background(), message())
+		requireFailure(t, err, policy.Transient, unknown)
+	})
 }
 
 // What never had a connection was not sent, and need not count as unknown.

@@ -39,14 +39,8 @@ func (s script) drip() {
 
 // The client library dials under the context and talks without it.
 func TestEndOfContextEndsTheConversation(t *testing.T) {
-	after := func(word string, then func(script)) func(script) {
-		return func(s script) {
-			if s.upTo(word) {
-				then(s)
-			}
-		}
-	}
 	for name, c := range map[string]struct {
+		after   string // the client's last word
 		server  func(script)
 		mode    smtp.TLSMode
 		unknown bool
@@ -54,16 +48,22 @@ func TestEndOfContextEndsTheConversation(t *testing.T) {
 		"no greeting":         {server: script.silence, mode: smtp.NoTLS},
 		"no handshake":        {server: script.silence, mode: smtp.ImplicitTLS},
 		"greeting in drips":   {server: script.drip, mode: smtp.NoTLS},
-		"silence after EHLO":  {server: after("EHLO", script.silence), mode: smtp.NoTLS},
-		"silence after MAIL":  {server: after("MAIL", script.silence), mode: smtp.NoTLS},
-		"silence after RCPT":  {server: after("RCPT", script.silence), mode: smtp.NoTLS},
-		"silence after DATA":  {server: after("DATA", script.silence), mode: smtp.NoTLS},
-		"silence after dot":   {server: after(".\r\n", script.silence), mode: smtp.NoTLS, unknown: true},
-		"drips after the dot": {server: after(".\r\n", script.drip), mode: smtp.NoTLS, unknown: true},
+		"silence after EHLO":  {after: "EHLO", server: script.silence, mode: smtp.NoTLS},
+		"silence after MAIL":  {after: "MAIL", server: script.silence, mode: smtp.NoTLS},
+		"silence after RCPT":  {after: "RCPT", server: script.silence, mode: smtp.NoTLS},
+		"silence after DATA":  {after: "DATA", server: script.silence, mode: smtp.NoTLS},
+		"silence after dot":   {after: ".\r\n", server: script.silence, mode: smtp.NoTLS, unknown: true},
+		"drips after the dot": {after: ".\r\n", server: script.drip, mode: smtp.NoTLS, unknown: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sender := newSender(t, smtp.Config{Port: startScript(t, c.server), TLS: c.mode})
-			ctx := briefly(t)
+			ctx, expire := testnet.Expiring(t)
+			port := startScript(t, func(s script) {
+				if c.after == "" || s.upTo(c.after) {
+					time.AfterFunc(100*time.Millisecond, expire) // after a few drips
+					c.server(s)
+				}
+			})
+			sender := newSender(t, smtp.Config{Port: port, TLS: c.mode})
 			ended := make(chan time.Time, 1)
 			context.AfterFunc(ctx, func() { ended <- time.Now() })
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/emersion/go-sasl"
 	gosmtp "github.com/emersion/go-smtp"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/email/smtp"
 	"github.com/stretchr/testify/require"
@@ -30,6 +31,7 @@ type scramServer struct {
 
 // A server that asks for years of hashing would hold the client beyond the end of its context.
 func TestScramWithTooManyRounds(t *testing.T) {
+	ctx, expire := testnet.Expiring(t)
 	port := startScript(t, func(s script) {
 		s.say("220 mail.example")
 		s.hear("EHLO")
@@ -40,10 +42,10 @@ func TestScramWithTooManyRounds(t *testing.T) {
 		first, _ := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
 		_, nonce, _ := strings.Cut(string(first), "r=")
 		s.say("334 " + base64.StdEncoding.EncodeToString([]byte("r="+nonce+"x,s=c2FsdA==,i=2000000000")))
+		time.AfterFunc(300*time.Millisecond, expire)
 		s.silence()
 	})
 	sender := newSender(t, smtp.Config{Port: port, TLS: smtp.NoTLS, Username: username, Password: password})
-	ctx := briefly(t)
 	_, err := sender.Send(ctx, mail())
 	require.ErrorIs(
 		t, ctx.Err(), context.DeadlineExceeded, "the server was told that the client gives up, and said nothing",
