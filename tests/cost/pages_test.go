@@ -45,6 +45,7 @@ var pages = []entry{
 	{"/topic", capped(table), get("/topic?topic=email")},
 	{"/topic: a week", capped(table), get("/topic?topic=email&last=week")},
 	{"/failures: of a period", inTime, get("/failures?code=550&ended_from=" + daysAgo(3) + "&ended_to=" + daysAgo(2))},
+	{"/failures: of the last hour", inTime, get("/failures?last=hour")},
 	{"/failures", capped(dead), get("/failures")},
 	{"/failures: of a rare cause", scans(dead), get("/failures?type=rare")},
 	{"/workers", inTime, get("/workers")},
