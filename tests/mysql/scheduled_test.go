@@ -220,3 +220,22 @@ func loseIndex(t *testing.T, dsn, index string, statements map[string]string) {
 		}
 	}
 }
+
+// Only SQL can write an empty key. The list of due keys must not take it for NULL.
+func TestAnEmptyKeyIsDeliveredBesideScheduledKeys(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		dsn := database(t)
+		synctest.Test(t, func(t *testing.T) {
+			db := open(t, dsn, nil)
+			require.NoError(t, db.Use(outbox.Plugin{}))
+			rig.Exec(t, db, addRecent)
+			remind(t, db, 0, 2, false)
+			totals := runDuring(t, db, slog.New(slog.DiscardHandler), func() {
+				rig.Pass(3 * time.Second)
+				rig.Exec(t, db, "UPDATE outbox SET ordering_key = '', due_at = utc_timestamp(6) LIMIT 1")
+				rig.Pass(3 * time.Second)
+			})
+			require.Equal(t, 1, totals.Sent)
+		})
+	})
+}
