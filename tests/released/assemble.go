@@ -21,8 +21,9 @@ var (
 	// the guides and examples, from which users have copied programs and grants.
 	testFiles = regexp.MustCompile(`_test\.go$|(^|/)testdata/|\.md$|^(tests|example|docs)/` +
 		`|^outboxtest/contract/|^transports/transporttest/|/reporttest/`)
-	// ownFiles are taken from the checkout all the same.
-	ownFiles = regexp.MustCompile(`^internal/|(^|/)go\.(mod|sum)$`)
+	// ownFiles are taken from the checkout all the same. The driver of the browser stands for a
+	// person, who can follow today's pages.
+	ownFiles = regexp.MustCompile(`^internal/|^tests/internal/browser/|(^|/)go\.(mod|sum)$`)
 )
 
 func ofRelease(file string) bool { return testFiles.MatchString(file) && !ownFiles.MatchString(file) }

@@ -105,9 +105,11 @@ func (p *Page) Click(name string) {
 	p.load("click "+name, chromedp.Click(clickable(name), chromedp.NodeVisible))
 }
 
-// ClickIn is like Click, but looks only in the first row of a table that contains the text.
+// ClickIn is like Click, but looks only in the first row of a table that contains the text. If
+// the link is for a new tab, it is loaded in this one; see OpenIn.
 func (p *Page) ClickIn(row, name string) {
 	p.Helper()
+	p.do("find "+name+" of "+row, chromedp.RemoveAttribute(inRow(row, name), "target"))
 	p.load("click "+name+" of "+row, chromedp.Click(inRow(row, name), chromedp.NodeVisible))
 }
 
