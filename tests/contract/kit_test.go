@@ -46,11 +46,11 @@ func resolved(t *testing.T) *gorm.DB {
 
 func TestChaosRefusesAResolver(t *testing.T) {
 	t.Parallel()
-	fake := &failing{TB: t}
+	fake, db := &failing{TB: t}, resolved(t)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		outboxtest.Chaos(fake, resolved(t), outboxtest.NewRecorder(), outboxtest.ChaosOptions{Messages: 10})
+		outboxtest.Chaos(fake, db, outboxtest.NewRecorder(), outboxtest.ChaosOptions{Messages: 10})
 	}()
 	<-done
 	require.Len(t, fake.texts, 1)
