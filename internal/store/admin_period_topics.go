@@ -23,13 +23,16 @@ type TopicOutcome struct {
 // fields that name an outcome.
 type topicOutcomes map[TopicOutcome]TopicOutcome
 
-// add adds a group, unless its records were withdrawn or are not overdue yet.
+// add adds a group. Records that were withdrawn or are not overdue yet count only with a report.
 func (all topicOutcomes) add(g outcomeGroup) {
 	key := TopicOutcome{Topic: g.Topic, Outcome: g.outcome}
-	switch {
-	case g.outcome == "waiting" || g.outcome == "cancelled" || g.outcome == "suppressed":
-		return
-	case g.affected:
+	if g.outcome == "waiting" || g.outcome == "cancelled" || g.outcome == "suppressed" {
+		if !g.affected {
+			return
+		}
+		key.Outcome = "reported"
+	}
+	if g.affected {
 		key.Category, key.Code, key.FailedAttempts = g.Category, g.Code, g.failedAttempts
 	}
 	sum, known := all[key]
