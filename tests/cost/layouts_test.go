@@ -158,13 +158,18 @@ func TestALongKeyIsFoundInAColumnWithItsOwnCollation(t *testing.T) {
 	db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
 	require.NoError(t, db.Use(outbox.Plugin{}))
 	for _, collation := range []string{"C", "default", "und-x-icu"} {
-		rig.Exec(t, db, `ALTER TABLE outbox ALTER COLUMN ordering_key TYPE text COLLATE "`+collation+`"`)
-		for _, letter := range []string{"_", "!", "-", " ", "0", "z", "Z"} {
-			key := "a" + strings.Repeat(letter, 188) + "z"
-			rig.Enqueue(t, db, outbox.Message{Topic: email, Type: "receipt", OrderingKey: key})
-			require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
-				return one(outbox.Cancel(tx, outbox.Filter{Topic: email, OrderingKey: key}))
-			}), "%q in %s", letter, collation)
-		}
+		t.Run(collation, func(t *testing.T) {
+			if rig.Scalar[int](t, db, "SELECT count(*) FROM pg_collation WHERE collname = ?", collation) == 0 {
+				t.Skip("this server was built without ICU")
+			}
+			rig.Exec(t, db, `ALTER TABLE outbox ALTER COLUMN ordering_key TYPE text COLLATE "`+collation+`"`)
+			for _, letter := range []string{"_", "!", "-", " ", "0", "z", "Z"} {
+				key := "a" + strings.Repeat(letter, 188) + "z"
+				rig.Enqueue(t, db, outbox.Message{Topic: email, Type: "receipt", OrderingKey: key})
+				require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+					return one(outbox.Cancel(tx, outbox.Filter{Topic: email, OrderingKey: key}))
+				}), "%q in %s", letter, collation)
+			}
+		})
 	}
 }
