@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox/dashboard"
-	"github.com/gorm-outbox/outbox/tests/internal/browser"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 )
@@ -32,9 +31,6 @@ UPDATE outbox SET topic = 'reset', type = '' WHERE id BETWEEN 1401 AND 1500;
 UPDATE outbox SET status = 'rejected', dead_at = sent_at, sent_at = NULL, last_error_category = 'template',
 	last_error_code = '404' WHERE id BETWEEN 1411 AND 1430`
 
-// settle waits until a page has finished the search or the summary that it continues by itself.
-func settle(page *browser.Page) { page.Await(`!document.querySelector(".progress")`) }
-
 func TestFailuresIsReadAtAGlance(t *testing.T) {
 	rig.Long(t, "a browser")
 	t.Parallel()
@@ -43,7 +39,7 @@ func TestFailuresIsReadAtAGlance(t *testing.T) {
 	home := serve(t, db, dashboard.Options{Timeout: time.Minute})
 	page := chromium.Open(t)
 	look := func(name, title string) {
-		settle(page)
+		page.Settle()
 		require.Equal(t, title, page.Text("#verdict h2"))
 		inspectSummary(page, name)
 	}

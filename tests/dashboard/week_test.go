@@ -194,7 +194,7 @@ func (w week) inspect(page *browser.Page, name string) {
 func (w week) didItGoOut(page *browser.Page) {
 	page.Fill("ID, key", w.order)
 	page.Click("Search")
-	settle(page)
+	page.Settle()
 	require.Equal(page, w.order, page.Value("ID, key"))
 	require.NotContains(page, page.URL(), "?")
 	require.Contains(page, page.Text(".total"), "2 messages match.")
@@ -214,7 +214,7 @@ func (w week) didItGoOut(page *browser.Page) {
 func (w week) whatHappened(page *browser.Page) {
 	page.Click("email")
 	page.Click("Last day")
-	settle(page)
+	page.Settle()
 	const summary = `Sent at once\s+102\s+Sent late or after a retry\s+36\s+Still waiting\s+0\s+Dead or expired\s+0\s+Bounced\s+22`
 	require.Regexp(page, summary, page.Text("#history"))
 	require.Regexp(page, `(?s)Delayed without a failed attempt.*32.*network / 421.*4`, page.Text(".breakdown"))
@@ -231,12 +231,12 @@ func (w week) whatHappened(page *browser.Page) {
 	w.inspect(page, "day")
 	browser.Eval[any](page, bar+".focus()")
 	page.Enter()
-	settle(page)
+	page.Settle()
 	require.Regexp(page, `Sent at once\s+0\s+Sent late or after a retry\s+20`, page.Text("#history"))
 	require.Equal(page, tokyo.Format("2006-01-02T15:04"), page.Value("From"))
 	w.inspect(page, "hour")
 	page.Click("Last week")
-	settle(page)
+	page.Settle()
 	require.Contains(page, page.Text(".history"), "no data before")
 	w.inspect(page, "week")
 
@@ -247,7 +247,7 @@ func (w week) whatHappened(page *browser.Page) {
 	}
 	page.Fill("Topic", "email")
 	page.Enter()
-	settle(page)
+	page.Settle()
 	require.Contains(page, page.Text("main"), "4 attempts failed in this period")
 	require.Regexp(page, `Sent late or after a retry\s+36`, page.Text("main"))
 	require.NotContains(page, page.Text("main"), "No failures")
@@ -271,7 +271,7 @@ func (w week) whoseFault(page *browser.Page) {
 	page.Press("Filter by")
 	page.Fill("Tenant", bouncingTenant)
 	page.Enter()
-	settle(page)
+	page.Settle()
 	require.Contains(page, page.Text("main"), "20 messages of this tenant bounced, most often with 5.1.1")
 	w.inspect(page, "failures-tenant")
 	page.Click("20 messages")

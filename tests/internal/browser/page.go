@@ -105,10 +105,18 @@ func (p *Page) Click(name string) {
 	p.load("click "+name, chromedp.Click(clickable(name), chromedp.NodeVisible))
 }
 
+// Settle waits until a page has finished the search or the summary that it continues by itself.
+// Until then, it keeps replacing its rows.
+func (p *Page) Settle() {
+	p.Helper()
+	p.do("wait for the end of the progress", chromedp.WaitNotPresent(`//*[contains(@class, "progress")]`))
+}
+
 // ClickIn is like Click, but looks only in the first row of a table that contains the text. If
 // the link is for a new tab, it is loaded in this one; see OpenIn.
 func (p *Page) ClickIn(row, name string) {
 	p.Helper()
+	p.Settle()
 	p.do("find "+name+" of "+row, chromedp.RemoveAttribute(inRow(row, name), "target"))
 	p.load("click "+name+" of "+row, chromedp.Click(inRow(row, name), chromedp.NodeVisible))
 }
@@ -116,6 +124,7 @@ func (p *Page) ClickIn(row, name string) {
 // OpenIn is like ClickIn for a link that opens a new tab, and returns that tab once it has loaded.
 func (p *Page) OpenIn(row, name string) *Page {
 	p.Helper()
+	p.Settle()
 	ctx, cancel := context.WithTimeout(p.ctx, stepTimeout)
 	defer cancel()
 	opened := chromedp.WaitNewTarget(ctx, func(info *target.Info) bool { return strings.HasPrefix(info.URL, "http") })
