@@ -39,13 +39,6 @@ func (f failures) during(last string) url.Values {
 	return q
 }
 
-// tab is a link to the same page for another period.
-type tab struct {
-	Text   string
-	Query  url.Values
-	Active bool
-}
-
 // Tabs returns the periods that the page offers.
 func (f failures) Tabs() []tab {
 	tabs := []tab{{"Any time", f.during(""), !f.hasTimes()}}
