@@ -78,7 +78,7 @@ type keyWalk struct {
 
 // nextKeys returns the keys with a word in the next range of a walk.
 func (s *Store) nextKeys(db *gorm.DB, w *keyWalk, search KeySearch) ([]tenantKey, error) {
-	began := time.Now()
+	began, order := time.Now(), s.keyOrder(w)
 	terms, err := when(w.inTenant, s.nextOfTenant, s.nextTenants)(db, w)
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (s *Store) nextKeys(db *gorm.DB, w *keyWalk, search KeySearch) ([]tenantKey
 	var matches []tenantKey
 	p := keyEntries{
 		Columns: literal(s.tenantOfKey() + ", idempotency_key"), Among: allOf(terms),
-		Limit: constant(2 * w.span), // the range has about span entries
+		Order: order, Limit: constant(2 * w.span), // the range has about span entries
 	}
 	err = selectKeyEntries.query(s, db, p, func(rows *sql.Rows) error {
 		var k tenantKey
@@ -106,7 +106,7 @@ var hasKey = condition{"idempotency_key IS NOT NULL", nil}
 // nextOfTenant advances a walk within its tenant, and returns the range that it has passed.
 func (s *Store) nextOfTenant(db *gorm.DB, w *keyWalk) ([]condition, error) {
 	terms := []condition{s.ofTenant(w.tenant), {"idempotency_key > ?", []any{w.key}}}
-	end, err := s.rangeEnd(db, "idempotency_key", w.span, terms)
+	end, err := s.rangeEnd(db, "idempotency_key", w, terms)
 	if len(end) == 0 {
 		w.inTenant, w.begun, w.done = false, true, w.oneTenant
 		return terms, err
@@ -122,7 +122,7 @@ func (s *Store) nextTenants(db *gorm.DB, w *keyWalk) (terms []condition, err err
 		terms = append(terms, condition{isAfterTenant.text(s), []any{w.tenant}})
 	}
 	inIndex := append(slices.Clip(terms), condition{sql: inKeyIndex.text(s)})
-	end, err := s.rangeEnd(db, s.tenantOfKey(), w.span, inIndex)
+	end, err := s.rangeEnd(db, s.tenantOfKey(), w, inIndex)
 	if len(end) == 0 {
 		w.done = true
 		return terms, err
@@ -131,13 +131,25 @@ func (s *Store) nextTenants(db *gorm.DB, w *keyWalk) (terms []condition, err err
 	return append(terms, condition{isBeforeTenant.text(s), []any{w.tenant}}), err
 }
 
-// rangeEnd returns a column of the entry of the index that follows the first span entries which
+// rangeEnd returns a column of the entry of the index that follows the first w.span entries which
 // match the terms, or nothing if there is no such entry.
 func (s *Store) rangeEnd(
-	db *gorm.DB, column string, span int64, terms []condition,
+	db *gorm.DB, column string, w *keyWalk, terms []condition,
 ) ([]string, error) {
-	p := keyEntries{Columns: literal(column), Among: allOf(terms), Limit: 1, Skip: constant(span)}
+	p := keyEntries{
+		Columns: literal(column), Among: allOf(terms),
+		Order: s.keyOrder(w), Limit: 1, Skip: constant(w.span),
+	}
 	return selectKeyEntries.strings(s, db, p)
+}
+
+// keyOrder returns the order of the index for the next range of a walk. Within one tenant, it
+// leaves out the tenant, for the reason that claimOrderOf gives.
+func (s *Store) keyOrder(w *keyWalk) literal {
+	if w.inTenant {
+		return "idempotency_key"
+	}
+	return literal(s.engine.quote(s.options.TenantName) + ", idempotency_key")
 }
 
 func allOf(terms []condition) clause.Expr {
@@ -147,7 +159,8 @@ func allOf(terms []condition) clause.Expr {
 
 type keyEntries struct {
 	Columns     literal
-	Among       any // the condition for the entries
+	Among       any     // the condition for the entries
+	Order       literal // from keyOrder
 	Limit, Skip constant
 }
 
@@ -157,7 +170,7 @@ var selectKeyEntries = define[keyEntries]("selectKeyEntries", texts{
 	standard: `
 WITH entries AS (
 	SELECT @columns FROM {table}{first rows} WHERE @among
-	ORDER BY {tenant}, idempotency_key LIMIT @limit OFFSET @skip
+	ORDER BY @order LIMIT @limit OFFSET @skip
 )
 SELECT * FROM entries`,
 })
