@@ -3,7 +3,7 @@ package mysql
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
+	sqldriver "database/sql/driver"
 	"fmt"
 	"log/slog"
 	"regexp"
@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	mysqldriver "github.com/go-sql-driver/mysql"
+	driver "github.com/go-sql-driver/mysql"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
@@ -115,11 +115,11 @@ func TestRunAdvisesTheIndexForManyScheduledKeys(t *testing.T) {
 
 // watchedConnector calls before with the text of each statement that a connection prepares.
 type watchedConnector struct {
-	driver.Connector
+	sqldriver.Connector
 	before func(statement string)
 }
 
-func (c watchedConnector) Connect(ctx context.Context) (driver.Conn, error) {
+func (c watchedConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -128,11 +128,11 @@ func (c watchedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 }
 
 type mysqlConn interface {
-	driver.Conn
-	driver.ConnBeginTx
-	driver.ExecerContext
-	driver.QueryerContext
-	driver.NamedValueChecker
+	sqldriver.Conn
+	sqldriver.ConnBeginTx
+	sqldriver.ExecerContext
+	sqldriver.QueryerContext
+	sqldriver.NamedValueChecker
 }
 
 type watchedConn struct {
@@ -140,13 +140,13 @@ type watchedConn struct {
 	before func(statement string)
 }
 
-func (c watchedConn) Prepare(statement string) (driver.Stmt, error) {
+func (c watchedConn) Prepare(statement string) (sqldriver.Stmt, error) {
 	c.before(statement)
 	return c.mysqlConn.Prepare(statement)
 }
 
 func openWatched(t *testing.T, dsn string, before func(statement string)) *gorm.DB {
-	connector, err := mysqldriver.MySQLDriver{}.OpenConnector(dsn)
+	connector, err := driver.MySQLDriver{}.OpenConnector(dsn)
 	require.NoError(t, err)
 	pool := sql.OpenDB(watchedConnector{connector, before})
 	return rig.OpenGorm(t, mysql.New(mysql.Config{Conn: pool}), gorm.Config{})
