@@ -14,7 +14,7 @@ cd "$(dirname "$0")/.." || exit 1
 packages() {
 	everywhere="worker schema operator enqueue declared failover"
 	case $1 in
-	postgres-*) echo contract "$everywhere" isolation security ;;
+	postgres-*) echo contract "$everywhere" isolation security model ;;
 	mysql-*) echo contract/mysql mysql "$everywhere" security ;;
 	mariadb-*) echo contract/mariadb mysql "$everywhere" ;;
 	galera | group-replication) echo cluster ;;
