@@ -15,6 +15,9 @@ import (
 	"unicode/utf8"
 )
 
+var errReplaced = errors.New("a Go string contained invalid UTF-8, which encoding/json replaces " +
+	"silently: convert it to UTF-8, or encode it, for example as base64")
+
 // Marshal returns v as JSON text that every supported database stores and returns as an equal
 // value. jsonb does not preserve white space, the order of keys, or repeated keys except for the
 // last one.
@@ -25,7 +28,8 @@ import (
 // the text in bytes, in which an exponent counts as that many digits.
 //
 // Marshal cannot detect invalid UTF-8 in a string field with the tag option ",string", because its
-// encoding equals that of a valid string.
+// encoding equals that of a valid string. From Go 1.27 on, the same goes for a string that a
+// MarshalJSON method passes to json.Marshal.
 func Marshal(v any, limit int) (json.RawMessage, error) {
 	text, err := textOf(v)
 	if err != nil {
@@ -117,7 +121,7 @@ type hiddenError struct {
 func (e *hiddenError) Error() string { return e.text }
 func (e *hiddenError) Unwrap() error { return e.cause }
 
-// encode calls json.Marshal and returns errors that are safe to log. It recovers panics.
+// encode calls marshal and returns errors that are safe to log. It recovers panics.
 func encode(v any) (text json.RawMessage, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -128,7 +132,7 @@ func encode(v any) (text json.RawMessage, err error) {
 				v), cause}
 		}
 	}()
-	if text, err = json.Marshal(v); err != nil {
+	if text, err = marshal(v); err != nil {
 		return nil, explain(v, err)
 	}
 	return text, nil
@@ -137,6 +141,9 @@ func encode(v any) (text json.RawMessage, err error) {
 // explain checks only the type of the outermost error, which encoding/json created. Inner errors
 // come from the application, whatever their type is.
 func explain(v any, err error) error {
+	if err == errReplaced {
+		return err
+	}
 	switch e := err.(type) {
 	case *json.MarshalerError:
 		return &hiddenError{fmt.Sprintf("the MarshalJSON or MarshalText method of Go type %v "+

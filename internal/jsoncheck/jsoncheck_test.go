@@ -1,6 +1,7 @@
 package jsoncheck
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -242,6 +243,9 @@ func (s selfMade) MarshalJSON() ([]byte, error)  { return []byte(s), nil }
 
 func ptr[T any](v T) *T { return &v }
 
+// reworded has the cases below that this version of encoding/json reports in other words.
+var reworded map[string]string
+
 func TestMarshalRefusesGoValues(t *testing.T) {
 	const (
 		base64   = "would become base64"
@@ -290,7 +294,7 @@ func TestMarshalRefusesGoValues(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := Marshal(c.v, roomy)
-			requireRefusal(t, err, c.want)
+			requireRefusal(t, err, cmp.Or(reworded[name], c.want))
 			require.Nil(t, got)
 		})
 	}

@@ -156,9 +156,7 @@ func (s *scanner) escape() error {
 		// encoding/json writes a real U+FFFD unescaped, so this escape replaces an invalid byte
 		// that would be lost. Only a json.RawMessage or a MarshalJSON method within the value can
 		// contain the escape on purpose, and both can write the character unescaped.
-		return fmt.Errorf("escape \\ufffd at byte %d of the JSON text: a Go string contained "+
-			"invalid UTF-8, which encoding/json replaces silently: convert it to UTF-8, or "+
-			"encode it, for example as base64", s.pos)
+		return fmt.Errorf("escape \\ufffd at byte %d of the JSON text: %w", s.pos, errReplaced)
 	}
 	s.pos += 6
 	return nil
