@@ -212,6 +212,9 @@ type CancelOptions struct {
 // cancelled with an error that says how many remain. Call it again, after [ReleaseLeases] if a
 // worker has crashed. Without an error, no selected message is left to be sent, unless the filter's
 // Limit was reached.
+//
+// Workers keep delivering during both CancelAll and Cancel. At thousands of messages a second, they
+// can send most or all of the selected messages first. To prevent that, [Pause] the topic.
 func CancelAll(db *gorm.DB, o CancelOptions) (int64, error) { return Plugin{}.CancelAll(db, o) }
 
 // CancelAll is like the package-level [CancelAll] but uses the plugin's table.
