@@ -214,7 +214,8 @@ type CancelOptions struct {
 // Limit was reached.
 //
 // Workers keep delivering during both CancelAll and Cancel. At thousands of messages a second, they
-// can send most or all of the selected messages first. To prevent that, [Pause] the topic.
+// can send most or all of the selected messages first. To prevent that, [Pause] the topic, which
+// takes effect within one PollInterval.
 func CancelAll(db *gorm.DB, o CancelOptions) (int64, error) { return Plugin{}.CancelAll(db, o) }
 
 // CancelAll is like the package-level [CancelAll] but uses the plugin's table.
