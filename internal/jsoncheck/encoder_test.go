@@ -3,13 +3,17 @@ package jsoncheck
 import (
 	"encoding/json"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
 type (
-	label      struct{ text string }
-	marshaling func() ([]byte, error)
+	label       struct{ text string }
+	marshaling  func() ([]byte, error)
+	quotedField struct {
+		S string `json:",string"`
+	}
 )
 
 func (l label) MarshalText() ([]byte, error)      { return []byte(l.text), nil }
@@ -24,6 +28,9 @@ func TestMarshalTellsInvalidUTF8FromItsReplacement(t *testing.T) {
 		"text method":      func(s string) any { return label{s} },
 		"text method, key": func(s string) any { return map[label]int{{s}: 1, {"b"}: 2} },
 		"after a real one": func(s string) any { return []string{"\ufffd", s} },
+		"after methods": func(s string) any {
+			return []any{time.Time{}, (*time.Time)(nil), map[time.Time]int{{}: 1}, s}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Marshal(around(secret+"\xff"), roomy)
@@ -48,9 +55,7 @@ func TestMarshalIgnoresInvalidUTF8ThatIsNotEncoded(t *testing.T) {
 }
 
 func TestMarshalAcceptsAnyStringWithTheStringOption(t *testing.T) {
-	v := struct {
-		S string `json:",string"`
-	}{"\xff"}
+	v := quotedField{"\xff"}
 	want, err := json.Marshal(v)
 	require.NoError(t, err)
 	got, err := Marshal(v, roomy)
@@ -60,11 +65,20 @@ func TestMarshalAcceptsAnyStringWithTheStringOption(t *testing.T) {
 
 // A method may consume what it encodes, such as a reader or a channel.
 func TestMarshalCallsAMethodOnce(t *testing.T) {
-	calls := 0
-	_, err := Marshal([]any{"\ufffd", marshaling(func() ([]byte, error) {
-		calls++
-		return []byte("1"), nil
-	})}, roomy)
-	require.NoError(t, err)
-	require.Equal(t, 1, calls)
+	for _, neighbor := range []any{"valid", "\ufffd", quotedField{"\xff"}} {
+		calls := 0
+		_, err := Marshal([]any{marshaling(func() ([]byte, error) {
+			calls++
+			return []byte("1"), nil
+		}), neighbor}, roomy)
+		require.NoError(t, err)
+		require.Equal(t, 1, calls, "beside %+q", neighbor)
+	}
+}
+
+func TestMarshalLocatesAFaultInANestedRawMessage(t *testing.T) {
+	for _, text := range []string{`"\ud800"`, "\"\xff\""} {
+		_, err := Marshal([]any{json.RawMessage(text), "\ufffd"}, roomy)
+		requireRefusal(t, err, "at byte 2")
+	}
 }

@@ -28,8 +28,8 @@ var errReplaced = errors.New("a Go string contained invalid UTF-8, which encodin
 // the text in bytes, in which an exponent counts as that many digits.
 //
 // Marshal cannot detect invalid UTF-8 in a string field with the tag option ",string", because its
-// encoding equals that of a valid string. From Go 1.27 on, the same goes for a string that a
-// MarshalJSON method passes to json.Marshal.
+// encoding equals that of a valid string. From Go 1.27 on, the same goes for the strings after
+// such an invalid field, and for those in a type with a MarshalJSON or MarshalJSONTo method.
 func Marshal(v any, limit int) (json.RawMessage, error) {
 	text, err := textOf(v)
 	if err != nil {
