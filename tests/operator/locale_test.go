@@ -27,6 +27,10 @@ func turkishPostgres(t *testing.T) *gorm.DB {
 		t.Skip("a database can have an ICU locale since PostgreSQL 15")
 	}
 	admin := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
+	const collations = "SELECT count(*) FROM pg_collation WHERE collname = 'tr-x-icu'"
+	if rig.Scalar[int](t, admin, collations) == 0 {
+		t.Skip("this PostgreSQL was built without ICU")
+	}
 	rig.Exec(t, admin, `CREATE DATABASE turkish TEMPLATE template0 ENCODING 'UTF8'
 		LOCALE_PROVIDER icu ICU_LOCALE 'tr-TR'`)
 	t.Cleanup(func() { rig.Exec(t, admin, "DROP DATABASE turkish WITH (FORCE)") })
