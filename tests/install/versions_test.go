@@ -51,3 +51,26 @@ func TestRaisingADependency(t *testing.T) {
 	r.run("scripts/raise.sh", current, text+"@v0.3.0")
 	require.Empty(t, r.run("git", "status", "--porcelain"), "one is raised again, and none is lowered")
 }
+
+// Raising one dependency can raise others in only some of the modules.
+func TestRaisingLeavesOneVersionOfEachDependency(t *testing.T) {
+	t.Parallel()
+	r := newRepository(t)
+	const smtp, unrelated = "github.com/emersion/go-smtp", "golang.org/x/text@v0.3.0"
+	lower := func() {
+		r.run("go", "mod", "edit", "-require="+smtp+"@v0.24.0", "transports/email/smtp/go.mod")
+	}
+
+	lower()
+	r.run("scripts/raise.sh", unrelated)
+	require.Empty(t, r.run("git", "status", "--porcelain"))
+
+	lower()
+	r.write("scripts/each.sh", "#!/bin/sh\n") // without tidying, the versions never become even
+	r.commit()
+	output, err := r.try("scripts/raise.sh", unrelated)
+	require.Error(t, err)
+	require.Contains(t, output, "these versions still differ")
+	require.Contains(t, output, smtp+"@v0.24.0")
+	require.Empty(t, r.run("git", "status", "--porcelain"))
+}
