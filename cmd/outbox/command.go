@@ -102,7 +102,7 @@ func (c *call) parse(args []string) error {
 		if err := c.flags.Parse(args); err == flag.ErrHelp {
 			return err
 		} else if err != nil {
-			return usageError(strings.ReplaceAll(err.Error(), ": -", ": --"))
+			return flagError(err)
 		}
 		if args = c.flags.Args(); len(args) == 0 {
 			break
@@ -118,6 +118,15 @@ func (c *call) parse(args []string) error {
 		return usageError(strings.Join(c.problems, "; "))
 	}
 	return nil
+}
+
+// flagError rewords an error of package flag. That quotes the argument, which may contain a DSN
+// with a password, as when "--dsn URL" is passed as one argument.
+func flagError(err error) error {
+	if strings.Contains(err.Error(), "://") || strings.Contains(err.Error(), "@") {
+		return usageError("a flag is malformed or unknown; pass a DSN as --dsn=DSN")
+	}
+	return usageError(strings.ReplaceAll(err.Error(), ": -", ": --"))
 }
 
 func (c *call) problem(text string) { c.problems = append(c.problems, text) }

@@ -95,6 +95,9 @@ func (c *call) names() (names []string, err error) {
 			return nil, err
 		}
 		name := source.name()
+		if source.ambiguous {
+			name = fmt.Sprintf("database %d", i+1)
+		}
 		if slices.Contains(names, name) {
 			name = fmt.Sprintf("%s (%d)", name, i+1)
 		}
