@@ -28,7 +28,7 @@ func (c *call) onEach(ctx context.Context, act func(context.Context) error) erro
 	if c.single {
 		return usageError("this command takes only one --dsn")
 	}
-	names, err := c.names()
+	names, err := c.names(ctx)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (c *call) checkIDs(ctx context.Context, names []string) error {
 
 // names returns a different name for each database of --dsn. Two can differ only in their options,
 // such as the schema. A malformed DSN is found before any database is changed.
-func (c *call) names() (names []string, err error) {
+func (c *call) names(ctx context.Context) (names []string, err error) {
 	for i, dsn := range c.dsns {
 		if slices.Contains(c.dsns[:i], dsn) {
 			return nil, usageError("the same --dsn is given twice")
@@ -95,7 +95,7 @@ func (c *call) names() (names []string, err error) {
 			return nil, err
 		}
 		name := source.name()
-		if source.ambiguous {
+		if source.ambiguous && !parsedAsMeant(ctx, source.dsn) {
 			name = fmt.Sprintf("database %d", i+1)
 		}
 		if slices.Contains(names, name) {

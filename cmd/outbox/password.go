@@ -5,6 +5,9 @@ import (
 	"database/sql/driver"
 	"errors"
 	"regexp"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // ambiguousURL matches a URL of PostgreSQL with an @ that may be part of the password, or that may
@@ -12,6 +15,20 @@ import (
 // before it, so parts of the password can end up in the user, host, port, database or options.
 // Such a URL can also be correct, as with an @ in the name of the database, so it is not refused.
 var ambiguousURL = regexp.MustCompile(`(?s)^postgres(ql)?://.*[@/?].*@`)
+
+// parsedAsMeant reports whether the first host, its port and the database of an ambiguous URL are
+// no parts of the password. Only a connection can show that.
+func parsedAsMeant(ctx context.Context, dsn string) bool {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	conn, err := pgx.Connect(ctx, dsn)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = conn.Close(ctx) }() // it has sent no statement
+
+	return !strings.Contains(conn.Config().Host, "@") // or pgx has fallen back to another host
+}
 
 var errHidden = errors.New(
 	"the reason is hidden because it may quote the password; to see it, write every @ in the URL " +

@@ -128,6 +128,19 @@ func TestURLWithSeveralAtsConnects(t *testing.T) {
 	}
 }
 
+// The name is in the JSON output, and in the routes of "outbox serve".
+func TestDatabaseWithSeveralAtsKeepsItsName(t *testing.T) {
+	addr := startPingable(t).Addr().String()
+	c := &call{dsns: []string{
+		"postgres://app:hush@" + addr + "/shop@eu?sslmode=disable",
+		"postgres://app:hush@" + addr + "/shop?sslmode=disable&application_name=a@b",
+		"postgres://app:a@hush@db.invalid," + addr + "/shop?sslmode=disable",
+	}}
+	names, err := c.names(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []string{addr + "/shop@eu", addr + "/shop", "database 3"}, names)
+}
+
 // pingable is a PostgreSQL server that lets everyone in, and answers every query as an empty one.
 type pingable struct {
 	net.Listener

@@ -103,7 +103,7 @@ func (c *call) openSite(
 		}
 		return dashboard.New(dbs[""], o)
 	}
-	names, err := c.names()
+	names, err := c.names(ctx)
 	if err != nil {
 		return nil, err
 	}
