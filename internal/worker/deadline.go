@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/gorm-outbox/outbox/internal/handback"
 )
 
 // deadline is the context of an attempt. It behaves like context.WithDeadline, but creates that
@@ -11,6 +13,7 @@ import (
 type deadline struct {
 	parent context.Context
 	at     time.Time
+	queues handback.Attempt // for the queues inside the transport
 
 	mu     sync.Mutex
 	inner  context.Context // the real context with the deadline; nil until it is needed
@@ -34,7 +37,12 @@ func (d *deadline) Err() error { return d.current(false).Err() }
 
 // Value implements [context.Context]. It delegates to inner once that exists, which lets package
 // context attach a derived context to inner without starting a goroutine.
-func (d *deadline) Value(key any) any { return d.current(false).Value(key) }
+func (d *deadline) Value(key any) any {
+	if key == (handback.Key{}) {
+		return &d.queues
+	}
+	return d.current(false).Value(key)
+}
 
 // current returns the context to delegate to. That is the parent for as long as it would give the
 // same results. The real context is created when the caller needs a Done channel (waits), or when

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	client "github.com/rabbitmq/amqp091-go"
+
+	"github.com/gorm-outbox/outbox/internal/handback"
 )
 
 const (
@@ -145,6 +147,13 @@ func (s *session) submit(g group) error {
 		return network("disconnected")
 	case <-g.ctx.Done():
 		return unsent("busy")
+	case <-handback.Signal(g.ctx):
+	}
+	select {
+	case s.groups <- g: // a running attempt that need not wait continues
+		return nil
+	default:
+		return handback.Failure()
 	}
 }
 

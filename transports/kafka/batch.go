@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -52,6 +53,10 @@ func (t *Transport) SendBatch(
 	// A second try calls the application's functions, whose panics must reach the caller.
 	for _, p := range topics {
 		for n, i := range p.of {
+			if n > 0 && batchRefused(p.errs[n]) && handback.Due(ctx) {
+				results[i].Err = handback.Failure()
+				continue
+			}
 			results[i] = t.result(ctx, &ds[i], p.records[n], p.errs[n])
 		}
 	}
@@ -89,8 +94,8 @@ func (t *Transport) result(
 // Canceled for those that the client has not finished.
 func (t *Transport) produceAll(ctx context.Context, records []*kgo.Record) []error {
 	sending := t.sending(t.destination(records[0]))
-	if err := sending.Acquire(ctx, 1); err != nil {
-		return slices.Repeat([]error{errNotSent}, len(records))
+	if err := acquire(ctx, sending, 1); err != nil {
+		return slices.Repeat([]error{err}, len(records))
 	}
 	var mu sync.Mutex
 	errs := slices.Repeat([]error{context.Canceled}, len(records))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,12 +18,17 @@ const operatorDelay = time.Minute
 // errNotSent means that the attempt ended before the client received the record.
 var errNotSent = errors.New("not sent")
 
+// errHandedBack means that the processor began to stop before the client received the record.
+var errHandedBack = errors.New("handed back")
+
 // failure converts an error of the client into a failure. It omits the text of the error.
 func failure(ctx context.Context, err error) error {
 	var broker *kerr.Error
 	switch {
 	case errors.As(err, &broker):
 		return brokerFailure(broker)
+	case errors.Is(err, errHandedBack):
+		return handback.Failure()
 	// This failure does not wrap the context error, which would mean an unknown outcome.
 	case errors.Is(err, errNotSent):
 		return &policy.Failure{Category: policy.CategoryTimeout, Code: "busy"}

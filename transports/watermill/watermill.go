@@ -22,6 +22,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/wire"
 )
@@ -129,15 +130,19 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 			Category: policy.CategoryRejected, Code: "bad_topic", Unattempted: true,
 		}
 	}
-	select {
-	case t.inside <- struct{}{}:
-	case <-ctx.Done(): // a wrapped context error would mean an unknown outcome
-		return "", &policy.Failure{Category: policy.CategoryTimeout, Code: "busy"}
+	if err := handback.Enter(ctx, t.inside); err != nil {
+		if err == ctx.Err() { // a wrapped context error would mean an unknown outcome
+			return "", &policy.Failure{Category: policy.CategoryTimeout, Code: "busy"}
+		}
+		return "", err
 	}
 	done := make(chan error, 1)
 	go t.publish(topic, m, done)
 	select {
 	case err := <-done:
+		if err == nil {
+			handback.Sent(ctx)
+		}
 		return "", failure(ctx, err)
 	case <-ctx.Done():
 		return "", failure(ctx, ctx.Err())

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -29,8 +30,13 @@ func Send(
 	}
 	var running sync.WaitGroup
 	slots := make(chan struct{}, maxRequests)
-	for _, part := range parts {
+	for n, part := range parts {
 		slots <- struct{}{}
+		if n >= maxRequests && handback.Due(ctx) {
+			<-slots
+			fail(part, results, handback.Failure())
+			continue
+		}
 		running.Go(func() {
 			defer func() { <-slots }()
 			sendPart(ctx, part, results, request)
@@ -47,10 +53,18 @@ func sendPart(ctx context.Context, part []int, results []outbox.BatchResult, req
 	}
 	if half := len(part) / 2; half > 0 && policy.Classify(err) == policy.Permanent {
 		sendPart(ctx, part[:half], results, request)
-		sendPart(ctx, part[half:], results, request)
-	} else if err != nil {
-		for _, i := range part {
-			results[i] = outbox.BatchResult{Err: err}
+		if handback.Due(ctx) {
+			fail(part[half:], results, handback.Failure())
+		} else {
+			sendPart(ctx, part[half:], results, request)
 		}
+	} else if err != nil {
+		fail(part, results, err)
+	}
+}
+
+func fail(part []int, results []outbox.BatchResult, err error) {
+	for _, i := range part {
+		results[i] = outbox.BatchResult{Err: err}
 	}
 }

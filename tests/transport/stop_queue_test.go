@@ -1,0 +1,258 @@
+package transport
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/gorm-outbox/outbox/transports/email"
+	"github.com/gorm-outbox/outbox/transports/email/resend"
+	"github.com/gorm-outbox/outbox/transports/email/smtp"
+	"github.com/stretchr/testify/require"
+)
+
+// healthy is a provider that accepts every message at once, and confirms it after two seconds.
+type healthy struct {
+	mu       sync.Mutex
+	received []string // the recipients
+}
+
+func (h *healthy) accept(ctx context.Context, recipients ...string) error {
+	h.mu.Lock()
+	h.received = append(h.received, recipients...)
+	h.mu.Unlock()
+	select {
+	case <-time.After(2 * time.Second):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (h *healthy) recipients() []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.received)
+}
+
+func (h *healthy) limited(t *testing.T) outbox.Transport {
+	limited, err := outbox.Limit(outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+		return "", h.accept(ctx, d.Recipient)
+	}), 1.5)
+	require.NoError(t, err)
+	return limited
+}
+
+func (h *healthy) bySMTP(t *testing.T) outbox.Transport {
+	sender, err := smtp.New(smtp.Config{
+		Host: "mail.invalid", TLS: smtp.NoTLS,
+		Dial: func(context.Context, string, string) (net.Conn, error) {
+			client, server := net.Pipe()
+			go h.serveSMTP(t.Context(), server)
+			return client, nil
+		},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, sender.Close()) })
+	return emailsBy(t, sender)
+}
+
+func (h *healthy) serveSMTP(ctx context.Context, conn net.Conn) {
+	defer conn.Close()
+	fmt.Fprint(conn, "220 mail.example\r\n")
+	var to string
+	inMail := false
+	for lines := bufio.NewScanner(conn); lines.Scan(); {
+		switch line := lines.Text(); {
+		case inMail && line != ".":
+			continue
+		case inMail:
+			inMail = false
+			_ = h.accept(ctx, to) // it fails only when the test has ended
+		case line == "DATA":
+			inMail = true
+			fmt.Fprint(conn, "354 go on\r\n")
+			continue
+		case strings.HasPrefix(line, "RCPT TO:"):
+			to = strings.Trim(strings.TrimPrefix(line, "RCPT TO:"), "<>")
+		}
+		fmt.Fprint(conn, "250 ok\r\n")
+	}
+}
+
+// RoundTrip is a Resend that accepts only single emails.
+func (h *healthy) RoundTrip(r *http.Request) (*http.Response, error) {
+	defer r.Body.Close()
+	var reply any = map[string]string{"id": "1"}
+	if strings.HasSuffix(r.URL.Path, "/batch") {
+		var batch []json.RawMessage
+		_ = json.NewDecoder(r.Body).Decode(&batch) // a bad body gets no results, which fails the test
+		refused := make([]map[string]int, len(batch))
+		for i := range refused {
+			refused[i] = map[string]int{"index": i}
+		}
+		reply = map[string]any{"errors": refused}
+	} else {
+		var mail struct{ To string }
+		_ = json.NewDecoder(r.Body).Decode(&mail)
+		if err := h.accept(r.Context(), strings.Trim(mail.To, "<>")); err != nil {
+			return nil, err
+		}
+	}
+	body, err := json.Marshal(reply)
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body)), Request: r}, err
+}
+
+func (h *healthy) byResend(t *testing.T, attachments ...email.Attachment) outbox.Transport {
+	sender, err := resend.New(resend.Config{
+		APIKey: "re_test", BaseURL: "https://resend.invalid", Client: &http.Client{Transport: h},
+	})
+	require.NoError(t, err)
+	transport, err := email.New(email.Config{
+		From: "orders@shop.example", Sender: sender,
+		Render: func(context.Context, outbox.Delivery) (email.Message, error) {
+			return email.Message{Subject: "Invoice", Text: "Hello", Attachments: attachments}, nil
+		},
+	})
+	require.NoError(t, err)
+	return transport
+}
+
+// divided takes batches, but refuses those with more than two messages, so that they are halved.
+func (h *healthy) divided(t *testing.T) outbox.Transport {
+	transport, err := outbox.Batch(outbox.BatchConfig{Size: backlog},
+		func(ctx context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+			if len(ds) > 2 {
+				return nil, &policy.Failure{Category: policy.CategoryRejected, Code: "too_large"}
+			}
+			var recipients []string
+			for _, d := range ds {
+				recipients = append(recipients, d.Recipient)
+			}
+			return make([]outbox.BatchResult, len(ds)), h.accept(ctx, recipients...)
+		})
+	require.NoError(t, err)
+	return transport
+}
+
+// backlog is a number of messages that a processor takes at once, and that none of the queues can
+// send within seven seconds.
+const backlog = 20
+
+var queues = map[string]func(*healthy, *testing.T) outbox.Transport{
+	"Limit":                     (*healthy).limited,
+	"the pool of SMTP":          (*healthy).bySMTP,
+	"the halves of a batch":     (*healthy).divided,
+	"emails that a batch omits": func(h *healthy, t *testing.T) outbox.Transport { return h.byResend(t) },
+	"a batch with attachments": func(h *healthy, t *testing.T) outbox.Transport {
+		return h.byResend(t, email.Attachment{Name: "invoice.txt", Content: []byte("42")})
+	},
+}
+
+// enqueueBacklog returns the recipients of messages that have one attempt each.
+func enqueueBacklog(t *testing.T, r *rig.Rig) (recipients []string) {
+	var ms []outbox.Message
+	for i := range backlog {
+		recipients = append(recipients, fmt.Sprintf("ana%d@example.test", i))
+		ms = append(ms, outbox.Message{Topic: mails, Type: "invoice", Recipient: recipients[i], MaxAttempts: 1})
+	}
+	rig.Enqueue(t, r.DB, ms...)
+	return recipients
+}
+
+// runBriefly runs a processor, and stops it while its first calls are in flight.
+func runBriefly(t *testing.T, r *rig.Rig, transport outbox.Transport, stopTimeout time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	require.NoError(t, r.Processor(r.DB, outbox.ProcessorConfig{
+		StopTimeout: stopTimeout, BatchSize: backlog, Timeout: 2 * time.Minute, Lease: 10 * time.Minute,
+		Transports: map[string]outbox.Transport{mails: transport},
+	}).Run(ctx))
+}
+
+func TestAStopHandsBackWhatWaitsInATransport(t *testing.T) {
+	for name, open := range queues {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+				recipients := enqueueBacklog(t, r)
+				h := &healthy{}
+				transport := open(h, t)
+
+				for sent := 0; sent < backlog; r.MakeDue() {
+					runBriefly(t, r, transport, 7*time.Second)
+
+					before := sent
+					sent = r.Count("status = 'sent'")
+					require.Equal(t, backlog-sent, r.Count("status = 'pending' AND attempts = 0"))
+					require.Greater(t, sent, before, "even a short run sends something")
+					require.LessOrEqual(t, sent-before, smtp.DefaultMaxConns, "no call starts after the stop")
+				}
+				require.ElementsMatch(t, recipients, h.recipients())
+			})
+		})
+	}
+}
+
+func TestWithoutStopTimeoutATransportSendsWhatWaitsInIt(t *testing.T) {
+	for name, open := range queues {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+				recipients := enqueueBacklog(t, r)
+				h := &healthy{}
+				runBriefly(t, r, open(h, t), 0)
+				require.Equal(t, backlog, r.Count("status = 'sent'"))
+				require.ElementsMatch(t, recipients, h.recipients())
+			})
+		})
+	}
+}
+
+// Handing back such a message between its calls would repeat the first one.
+func TestAStopLetsATransportMakeItsSecondCall(t *testing.T) {
+	for _, name := range []string{"Limit", "the pool of SMTP"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+				enqueueBacklog(t, r)
+				h := &healthy{}
+				queue := queues[name](h, t)
+				withCopies := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+					if _, err := queue.Send(ctx, d); err != nil {
+						return "", err
+					}
+					errs := make(chan error)
+					for range 2 { // more than the queue can start at once
+						go func() {
+							_, err := queue.Send(ctx, d)
+							errs <- err
+						}()
+					}
+					return "", errors.Join(<-errs, <-errs)
+				})
+
+				runBriefly(t, r, withCopies, 7*time.Second)
+
+				sent := r.Count("status = 'sent'")
+				require.Positive(t, sent)
+				require.Len(t, h.recipients(), 3*sent)
+				require.Equal(t, backlog-sent, r.Count("status = 'pending' AND attempts = 0"))
+			})
+		})
+	}
+}
