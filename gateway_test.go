@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -39,4 +41,15 @@ func TestTheSampleGatewaySendsAtMostOnce(t *testing.T) {
 	var r outbox.Record
 	require.NoError(t, db.Take(&r).Error)
 	require.Equal(t, "outcome_unknown", *r.LastErrorCategory)
+}
+
+// A transport may also convert the error with FailureOf, to set its Scope.
+func TestTheSampleGatewayHasAnUnknownOutcomeAfterAResetStream(t *testing.T) {
+	server, requests := testnet.Resetting(t)
+	_, err := Gateway{server.URL, server.Client()}.Send(t.Context(), outbox.Delivery{Payload: []byte("{}")})
+	require.EqualValues(t, 1, requests.Load())
+	for _, err := range []error{err, policy.FailureOf(err)} {
+		outcome := policy.SettleAtMostOnce(err, 1, 8, policy.Backoff{}, 0)
+		require.Equal(t, policy.CategoryOutcomeUnknown, outcome.Category)
+	}
 }

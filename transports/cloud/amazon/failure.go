@@ -3,13 +3,16 @@ package amazon
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/smithy-go"
 	transport "github.com/aws/smithy-go/transport/http"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/provider"
 )
 
 // operatorDelay is the shortest delay before a retry if an operator must first correct the
@@ -23,6 +26,22 @@ const throttleDelay = time.Second
 var codesOfMessage = []string{
 	"BatchRequestTooLong", "TooManyEntriesInBatchRequest", "InvalidMessageContents",
 	"InvalidParameterValue", "InvalidParameter", "ParameterValueInvalid",
+}
+
+// watched returns a client whose errors are failures, with an unknown outcome once it has written
+// the request. The trace goes into the context of the request and not into that of the call, with
+// which the SDK also fetches credentials.
+func watched(client aws.HTTPClient) aws.HTTPClient {
+	return transport.ClientDoFunc(func(r *http.Request) (*http.Response, error) {
+		var sent provider.Progress
+		response, err := client.Do(r.WithContext(sent.Watch(r.Context())))
+		if err != nil {
+			f := policy.FailureOf(err)
+			f.OutcomeUnknown = f.OutcomeUnknown || sent.Wrote()
+			return response, &f
+		}
+		return response, nil
+	})
 }
 
 // failure converts an error of the client into a failure. It omits the text of the error, which may
@@ -46,8 +65,9 @@ func failure(ctx context.Context, err error) error {
 			Category: policy.CategoryTimeout, Code: "timeout", OutcomeUnknown: true, Err: ctx.Err(),
 		}
 	case errors.As(err, &request):
+		_, own := policy.AsFailure(request.Err) // otherwise the request was for credentials
 		f := policy.FailureOf(request.Err)
-		f.Err = nil
+		f.OutcomeUnknown, f.Err = own && f.OutcomeUnknown, nil
 		return &f
 	case errors.As(err, &response): // it does not parse, or has the checksum of another message
 		return unanswered()

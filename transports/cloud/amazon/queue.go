@@ -60,6 +60,7 @@ func (cfg QueueConfig) call(ctx context.Context, entries []entry) ([]reply, erro
 	}
 	out, err := cfg.Client.SendMessageBatch(ctx, in, func(o *sqs.Options) {
 		o.Retryer = aws.NopRetryer{}
+		o.HTTPClient = watched(o.HTTPClient)
 	})
 	if err != nil {
 		return nil, err

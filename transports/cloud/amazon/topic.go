@@ -59,6 +59,7 @@ func (cfg TopicConfig) call(ctx context.Context, entries []entry) ([]reply, erro
 	}
 	out, err := cfg.Client.PublishBatch(ctx, in, func(o *sns.Options) {
 		o.Retryer = aws.NopRetryer{}
+		o.HTTPClient = watched(o.HTTPClient)
 		topic, _ := arn.Parse(cfg.ARN) // NewTopic has checked it
 		o.Region = cmp.Or(topic.Region, o.Region)
 	})

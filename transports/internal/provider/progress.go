@@ -17,6 +17,9 @@ func (p *Progress) Watch(ctx context.Context) context.Context {
 	})
 }
 
+// Wrote reports whether the client has reported that it wrote the request's headers.
+func (p *Progress) Wrote() bool { return p.wrote.Load() }
+
 // Unknown reports whether the provider may have received the message. Headers are written before
 // the body, so a request without written headers has not sent the message. A client that reports no
 // progress proves nothing.
