@@ -68,7 +68,8 @@ func newProcessor(db *gorm.DB) (_ *outbox.Processor, closeMail func() error, _ e
 		return nil, nil, err
 	}
 	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		// Of Kubernetes' grace period of 30 seconds, preStop takes 5 and the last writes take 2.
+		// This equals the longest Timeout, so no attempt is cut off. Of Kubernetes' grace period of
+		// 30 seconds, it leaves 5 for preStop and more than the 2 that the last writes need.
 		StopTimeout: 20 * time.Second,
 		Topics: map[string]outbox.TopicConfig{
 			"email": {
