@@ -60,6 +60,15 @@ func TestAMalformedResponseHasAnUnknownOutcome(t *testing.T) {
 	requireOutcome(t, clientConfig(server.URL, server.Client()), true)
 }
 
+func TestARequestThatWasNotProcessedHasSentNothing(t *testing.T) {
+	for _, frame := range [][]byte{testnet.StreamRefused, testnet.GoneBefore} {
+		server := testnet.Ending(t, frame)
+		pool := server.Client().Transport.(*http.Transport)
+		pool.DisableKeepAlives = true // the server takes one request on each connection
+		requireOutcome(t, clientConfig(server.URL, server.Client()), false)
+	}
+}
+
 func TestARefusedConnectionHasSentNothing(t *testing.T) {
 	requireOutcome(t, clientConfig("http://"+testnet.Refusing(t), &http.Client{Transport: &http.Transport{}}), false)
 }
