@@ -158,6 +158,11 @@ var queues = map[string]func(*healthy, *testing.T) outbox.Transport{
 	"the pool of SMTP":          (*healthy).bySMTP,
 	"the halves of a batch":     (*healthy).divided,
 	"emails that a batch omits": func(h *healthy, t *testing.T) outbox.Transport { return h.byResend(t) },
+	"SMTP behind a Limit": func(h *healthy, t *testing.T) outbox.Transport {
+		limited, err := outbox.Limit(h.bySMTP(t), 100)
+		require.NoError(t, err)
+		return limited
+	},
 	"a batch with attachments": func(h *healthy, t *testing.T) outbox.Transport {
 		return h.byResend(t, email.Attachment{Name: "invoice.txt", Content: []byte("42")})
 	},
@@ -179,7 +184,7 @@ func runBriefly(t *testing.T, r *rig.Rig, transport outbox.Transport, stopTimeou
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	require.NoError(t, r.Processor(r.DB, outbox.ProcessorConfig{
-		StopTimeout: stopTimeout, BatchSize: backlog, Timeout: 2 * time.Minute, Lease: 10 * time.Minute,
+		StopTimeout: stopTimeout, BatchSize: backlog, Timeout: 5 * time.Minute, Lease: 20 * time.Minute,
 		Transports: map[string]outbox.Transport{mails: transport},
 	}).Run(ctx))
 }
@@ -223,36 +228,43 @@ func TestWithoutStopTimeoutATransportSendsWhatWaitsInIt(t *testing.T) {
 	}
 }
 
-// Handing back such a message between its calls would repeat the first one.
-func TestAStopLetsATransportMakeItsSecondCall(t *testing.T) {
-	for _, name := range []string{"Limit", "the pool of SMTP"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
-				enqueueBacklog(t, r)
-				h := &healthy{}
-				queue := queues[name](h, t)
-				withCopies := outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
-					if _, err := queue.Send(ctx, d); err != nil {
-						return "", err
-					}
-					errs := make(chan error)
-					for range 2 { // more than the queue can start at once
-						go func() {
-							_, err := queue.Send(ctx, d)
-							errs <- err
-						}()
-					}
-					return "", errors.Join(<-errs, <-errs)
+// Handing back one call of such a message would repeat the others.
+func TestAStopLetsATransportMakeAllItsCalls(t *testing.T) {
+	for _, name := range []string{"Limit", "the pool of SMTP", "SMTP behind a Limit"} {
+		for _, atOnce := range []int{1, 2, 4} { // the pool has room for three
+			t.Run(fmt.Sprint(name, ", ", atOnce, " at once"), func(t *testing.T) {
+				t.Parallel()
+				rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+					const calls = 4
+					enqueueBacklog(t, r)
+					h := &healthy{}
+
+					runBriefly(t, r, repeating(queues[name](h, t), calls/atOnce, atOnce), 2*time.Minute)
+
+					sent := r.Count("status = 'sent'")
+					require.Positive(t, sent)
+					require.Len(t, h.recipients(), calls*sent)
+					require.Equal(t, backlog-sent, r.Count("status = 'pending' AND attempts = 0"))
 				})
-
-				runBriefly(t, r, withCopies, 7*time.Second)
-
-				sent := r.Count("status = 'sent'")
-				require.Positive(t, sent)
-				require.Len(t, h.recipients(), 3*sent)
-				require.Equal(t, backlog-sent, r.Count("status = 'pending' AND attempts = 0"))
 			})
-		})
+		}
 	}
+}
+
+// repeating returns a transport that makes several rounds of concurrent calls for each message.
+func repeating(transport outbox.Transport, rounds, atOnce int) outbox.Transport {
+	return outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+		errs := make([]error, atOnce)
+		for range rounds {
+			var calls sync.WaitGroup
+			for i := range errs {
+				calls.Go(func() { _, errs[i] = transport.Send(ctx, d) })
+			}
+			calls.Wait()
+			if err := errors.Join(errs...); err != nil {
+				return "", err
+			}
+		}
+		return "", nil
+	})
 }

@@ -25,6 +25,7 @@ import (
 	"sync/atomic"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/wire"
 	client "github.com/rabbitmq/amqp091-go"
@@ -169,7 +170,8 @@ func New(cfg Config) (*Transport, error) {
 
 // Send publishes the message as persistent, and waits until the broker confirms it. The external ID
 // is always empty because AMQP returns none.
-func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
+func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (_ string, err error) {
+	defer handback.Begin(ctx).End(&err)
 	results, err := t.SendBatch(ctx, []outbox.Delivery{d})
 	if err != nil {
 		return "", err

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
-	"github.com/gorm-outbox/outbox/internal/handback"
 )
 
 // perChannel is how many messages of a batch share a channel. The broker can return all of them
@@ -60,11 +59,8 @@ func (t *Transport) SendBatch(
 	defer giveUp()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(reportWithin, giveUp) })()
 	for i, j := range jobs {
-		if j == nil {
-			continue
-		}
-		if results[i].Err = t.noteLogin(s, j.await(ctx, late.Done())); results[i].Err == nil {
-			handback.Sent(ctx)
+		if j != nil {
+			results[i].Err = t.noteLogin(s, j.await(ctx, late.Done()))
 		}
 	}
 	return results, nil

@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	client "github.com/rabbitmq/amqp091-go"
-
 	"github.com/gorm-outbox/outbox/internal/handback"
+	client "github.com/rabbitmq/amqp091-go"
 )
 
 const (
@@ -140,20 +139,24 @@ func (s *session) submit(g group) error {
 	if s.blocked.Load() {
 		return network("blocked")
 	}
-	select {
-	case s.groups <- g:
-		return nil
-	case <-s.gone:
-		return network("disconnected")
-	case <-g.ctx.Done():
-		return unsent("busy")
-	case <-handback.Signal(g.ctx):
-	}
-	select {
-	case s.groups <- g: // a running attempt that need not wait continues
-		return nil
-	default:
-		return handback.Failure()
+	for {
+		select {
+		case s.groups <- g:
+			return nil
+		case <-s.gone:
+			return network("disconnected")
+		case <-g.ctx.Done():
+			return unsent("busy")
+		case <-handback.Signal(g.ctx):
+		}
+		select {
+		case s.groups <- g: // a running attempt that need not wait continues
+			return nil
+		default:
+		}
+		if handback.Signal(g.ctx) != nil {
+			return handback.Failure()
+		}
 	}
 }
 

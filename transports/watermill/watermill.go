@@ -115,7 +115,8 @@ func New(cfg Config) (*Transport, error) {
 // publishers ignore the message's context. If ctx is done first, the outcome is unknown: Publish
 // continues in its goroutine and may still publish the message. Until it returns, it counts against
 // Concurrency. The external ID is always empty because Watermill returns none.
-func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error) {
+func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (_ string, err error) {
+	defer handback.Begin(ctx).End(&err)
 	if err := ctx.Err(); err != nil {
 		return "", err
 	}
@@ -140,9 +141,6 @@ func (t *Transport) Send(ctx context.Context, d outbox.Delivery) (string, error)
 	go t.publish(topic, m, done)
 	select {
 	case err := <-done:
-		if err == nil {
-			handback.Sent(ctx)
-		}
 		return "", failure(ctx, err)
 	case <-ctx.Done():
 		return "", failure(ctx, ctx.Err())
