@@ -19,14 +19,19 @@ type troubledIndex struct {
 	takes    time.Duration
 	err      error
 	troubled atomic.Bool
-	reads    atomic.Int64 // during the trouble
+	reads    atomic.Int64 // during the trouble; those that overlap count as one
+	reading  atomic.Int64
 }
 
 func (s *troubledIndex) read() error {
 	if !s.troubled.Load() {
 		return nil
 	}
-	s.reads.Add(1)
+	// A second loop can begin a read before the first one has turned out to be slow.
+	if s.reading.Add(1) == 1 {
+		s.reads.Add(1)
+	}
+	defer s.reading.Add(-1)
 	passTime(s.takes)
 	return s.err
 }
