@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/gorm-outbox/outbox/policy"
 )
 
@@ -14,11 +15,6 @@ import (
 
 // codeStopped is the error code of an attempt that was cut off. internal/explain describes it.
 const codeStopped = "stopped"
-
-// errStoppedUnsent is the failure of a message that had not reached its transport at the cutoff.
-var errStoppedUnsent = &policy.Failure{
-	Category: policy.CategoryTimeout, Code: codeStopped, Unattempted: true,
-}
 
 // interruption wraps the failure of a call that was cut off, so that judge can tell it from a
 // transport's own failure with the same code.
@@ -94,7 +90,7 @@ func wrapsCanceled(err error) bool {
 // leaveAll releases the messages of an attempt that has not called the transport.
 func (a *attempt) leaveAll() {
 	for _, c := range a.claims {
-		c.unsent = a.executor.judgeUnsent(c, errStoppedUnsent)
+		c.unsent = a.executor.judgeUnsent(c, handback.Failure())
 	}
 	a.leaveOut()
 }
