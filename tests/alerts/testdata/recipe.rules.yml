@@ -1,4 +1,4 @@
-# Load this into Prometheus beside outbox.rules.yml, whose alerts do not read delivery reports.
+# The rule of a recipe that applications have copied from version 0.10; see countUndelivered.
 groups:
   - name: outbox-reports
     rules:
