@@ -33,23 +33,6 @@ type Connector struct {
 	dsn    string
 }
 
-// StartDebezium follows the guide for a database that has an outbox, and returns when messages may
-// be enqueued. The settings override the guide's. The caller creates the topics of its messages.
-func (w *Connect) StartDebezium(name, dsn string, settings map[string]string) (*Connector, error) {
-	c, err := w.PrepareDebezium(name, dsn)
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(c.Settings, settings)
-	if err := w.cluster.CreateTopics(c.HeartbeatTopics()...); err != nil {
-		return nil, err
-	}
-	if err := c.Apply(); err != nil {
-		return nil, err
-	}
-	return c, c.AwaitStreaming()
-}
-
 // PrepareDebezium creates the guide's publication, and returns a connector that the worker does not
 // know yet.
 func (w *Connect) PrepareDebezium(name, dsn string) (*Connector, error) {
