@@ -64,7 +64,7 @@ func (c *call) laneFlags(lane *outbox.Lane) {
 	c.text(&lane.Type, "type", "only for messages of this `TYPE`")
 }
 
-// withTopic returns do, which is refused if the flags name no topic.
+// withTopic wraps do in a function that fails without --topic.
 func withTopic(lane *outbox.Lane, do func(ctx context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if lane.Topic == "" {

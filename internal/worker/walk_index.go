@@ -40,7 +40,7 @@ func (w *walk) excuse(err error) error {
 		return err
 	}
 	w.lacking.Store(nil)
-	w.waiting.Store(false)
+	w.listsFirst.Store(false)
 	return nil
 }
 

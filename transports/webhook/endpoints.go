@@ -54,8 +54,9 @@ func newEndpoints(cfg Config) *endpoints {
 // call done when it has reported the result of the request.
 //
 // A message uses an attempt only during a cooldown, when a recent request has timed out. If only
-// probes used attempts, a backlog would take years to fail. The age of the message decides instead
-// of that of the outage, because it survives a restart. Both times are the database's.
+// probes used attempts, a backlog would take years to fail. A message that is younger than grace
+// uses none. That depends on the message's age, and not on the length of the outage, which a
+// restart would forget. DueAt and EnqueuedAt are both the database's times.
 func (e *endpoints) admit(d outbox.Delivery) (done func(), err error) {
 	key := maphash.String(e.seed, d.Recipient)
 	e.mu.Lock()
