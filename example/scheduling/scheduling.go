@@ -1,4 +1,4 @@
-// Package scheduling shows four ways to run a processor.
+// Package scheduling shows ways to run a processor.
 package scheduling
 
 import (
