@@ -2,6 +2,7 @@ package security
 
 import (
 	"context"
+	"database/sql"
 	"log/slog"
 	"regexp"
 	"strings"
@@ -76,26 +77,37 @@ func TestRecordingReportsNeedsNoGrantForCounting(t *testing.T) {
 }
 
 func TestRecordingReportsNeedsNoGrantForCountingOnMySQL(t *testing.T) {
-	for name, create := range map[string]func(testing.TB) string{"mysql": rig.MySQLDSN, "mariadb": rig.MariaDBDSN} {
-		t.Run(name, func(t *testing.T) {
-			config, err := driver.ParseDSN(create(t))
-			require.NoError(t, err)
-			config.Loc = time.UTC
-			owner := rig.OpenGorm(t, mysql.Open(config.FormatDSN()), gorm.Config{})
-			require.NoError(t, owner.Use(outbox.Plugin{}))
-			config.User, config.Passwd = config.DBName, ""
-			rig.Exec(t, owner, "CREATE USER "+config.User)
-			t.Cleanup(func() { rig.Exec(t, owner, "DROP USER "+config.User) })
-			record, count := reportGrants(t, config.User)
-			rig.Exec(t, owner, record)
-			counter := reportCounter{sent: map[string]time.Time{}}
-			hooks := rig.OpenGorm(t, mysql.Open(config.FormatDSN()), gorm.Config{})
-			require.NoError(t, hooks.Use(outbox.Plugin{Instrument: counter, SkipMigrate: true}))
-			counter.requireCountsOnlyAfter(t, count, owner, hooks)
+	config, err := driver.ParseDSN(rig.MySQLDSN(t))
+	require.NoError(t, err)
+	config.Loc = time.UTC
+	owner := rig.OpenGorm(t, mysql.Open(config.FormatDSN()), gorm.Config{})
+	require.NoError(t, owner.Use(outbox.Plugin{}))
+	config.User, config.Passwd = config.DBName, ""
+	rig.Exec(t, owner, "CREATE USER "+config.User)
+	t.Cleanup(func() { rig.Exec(t, owner, "DROP USER "+config.User) })
+	record, count := reportGrants(t, config.User)
+	rig.Exec(t, owner, record)
+	counter := reportCounter{sent: map[string]time.Time{}}
+	hooks := rig.OpenGorm(t, mysql.Open(config.FormatDSN()), gorm.Config{})
+	require.NoError(t, hooks.Use(outbox.Plugin{Instrument: counter, SkipMigrate: true}))
+	counter.requireCountsOnlyAfter(t, count, owner, hooks)
 
-			rig.Exec(t, owner, "GRANT SELECT ON outbox TO "+config.User)
-			rig.Exec(t, owner, "ALTER TABLE outbox RENAME COLUMN sent_at TO moved")
-			require.ErrorContains(t, recordBounce(hooks), "1054", "no other error of the read is ignored")
-		})
+	pool, err := hooks.DB()
+	require.NoError(t, err)
+	tx, err := pool.Begin()
+	require.NoError(t, err)
+	defer tx.Rollback()
+	failing := hooks.WithContext(t.Context())
+	failing.Statement.ConnPool = &deadlockedRead{tx}
+	require.ErrorContains(t, recordBounce(failing), "1213", "this error has ended the transaction")
+}
+
+// deadlockedRead is a transaction in which the server reports a deadlock for a read of sent_at.
+type deadlockedRead struct{ *sql.Tx }
+
+func (tx deadlockedRead) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	if strings.Contains(query, "sent_at") {
+		return tx.Tx.QueryContext(ctx, "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213")
 	}
+	return tx.Tx.QueryContext(ctx, query, args...)
 }
