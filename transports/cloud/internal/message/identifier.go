@@ -7,8 +7,8 @@ import (
 
 const maxIdentifier = 128
 
-// Identifier returns s as the id of a message group or a session, or for deduplication. These have
-// up to 128 visible ASCII characters. It returns the hash of any other text.
+// Identifier returns s if it consists of 1 to 128 visible ASCII characters, and otherwise its hash.
+// The result is valid as the ID of a message group or a session, and as a deduplication ID.
 func Identifier(s string) *string {
 	valid := s != "" && len(s) <= maxIdentifier
 	for i := 0; i < len(s) && valid; i++ {
