@@ -37,19 +37,11 @@ func watched(client aws.HTTPClient) aws.HTTPClient {
 		response, err := client.Do(r.WithContext(sent.Watch(r.Context())))
 		if err != nil {
 			f := policy.FailureOf(err)
-			f.OutcomeUnknown = f.OutcomeUnknown || sent.Wrote() && !unprocessed(err)
+			f.OutcomeUnknown = f.OutcomeUnknown || sent.Wrote() && !provider.Unprocessed(err)
 			return response, &f
 		}
 		return response, nil
 	})
-}
-
-// unprocessed reports whether an HTTP/2 server has said that it did not process the request. These
-// errors of net/http have no type.
-func unprocessed(err error) bool {
-	text := err.Error()
-	return strings.Contains(text, "REFUSED_STREAM") ||
-		strings.Contains(text, "graceful shutdown GOAWAY")
 }
 
 // failure converts an error of the client into a failure. It omits the text of the error, which may

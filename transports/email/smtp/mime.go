@@ -2,30 +2,13 @@ package smtp
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/base32"
 	"mime"
 	netmail "net/mail"
-	"strings"
 	"time"
 
 	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/wneessen/go-mail"
 )
-
-// messageID returns an id that is the same for every attempt at a message, and different for any
-// two messages.
-func messageID(e email.Email) string {
-	sum := sha256.Sum256([]byte(e.ProviderKey))
-	local := strings.ToLower(
-		base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:]),
-	)
-	domain := e.From.Address[strings.LastIndexByte(e.From.Address, '@')+1:]
-	if !oneWord(domain) { // an id must be ASCII, even if the address is not
-		domain = "outbox.invalid"
-	}
-	return local + "@" + domain
-}
 
 // encode returns the e-mail in its wire format.
 func encode(e email.Email, id string, now time.Time) ([]byte, error) {

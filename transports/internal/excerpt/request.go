@@ -36,3 +36,13 @@ func Headers(r *http.Request, public ...string) (secrets []string) {
 	}
 	return secrets
 }
+
+// Response is like HTTP. Its secrets are the URL and the headers of the request, both as it was
+// built and as it was sent, except for the headers named in public.
+func Response(built *http.Request, response *http.Response, body []byte, public ...string) error {
+	sent := Sent(built, response)
+	secrets := slices.Concat(
+		URL(built.URL), Headers(built, public...), URL(sent.URL), Headers(sent, public...),
+	)
+	return HTTP(response.StatusCode, body, secrets...)
+}

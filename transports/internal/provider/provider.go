@@ -15,7 +15,7 @@ import (
 // POST into an empty GET, whose 200 would count as sent, and send the credentials to another
 // server.
 func Client(own *http.Client) *http.Client {
-	client := http.Client{Transport: newTransport(), Timeout: time.Minute}
+	client := http.Client{Transport: Transport(), Timeout: time.Minute}
 	if own != nil {
 		client = *own
 	}
@@ -25,10 +25,10 @@ func Client(own *http.Client) *http.Client {
 	return &client
 }
 
-// newTransport returns a transport with its own connections, because the application may change
+// Transport returns a transport with its own connections, because the application may change
 // http.DefaultTransport. It closes idle connections earlier than servers do. If the server closes a
 // connection while a request is being sent, the response is lost and the outcome is unknown.
-func newTransport() *http.Transport {
+func Transport() *http.Transport {
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
 		DialContext: (&net.Dialer{

@@ -1,0 +1,23 @@
+// Package messageid derives the Message-ID header, so that an email keeps it across senders.
+package messageid
+
+import (
+	"crypto/sha256"
+	"encoding/base32"
+	"strings"
+)
+
+// Derive returns an ID without angle brackets, given the provider key and the sender's address. It
+// is the same for every attempt at a message, and different for any two messages.
+func Derive(providerKey, from string) string {
+	sum := sha256.Sum256([]byte(providerKey))
+	local := strings.ToLower(
+		base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:]),
+	)
+	domain := from[strings.LastIndexByte(from, '@')+1:]
+	invalid := func(r rune) bool { return r < '!' || r > '~' }
+	if domain == "" || strings.ContainsFunc(domain, invalid) {
+		domain = "outbox.invalid" // an ID must be ASCII, even if the address is not
+	}
+	return local + "@" + domain
+}

@@ -1,0 +1,173 @@
+package postmark
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/gorm-outbox/outbox/transports/email"
+	"github.com/gorm-outbox/outbox/transports/email/internal/messageid"
+	"github.com/gorm-outbox/outbox/transports/internal/mailapi"
+	"github.com/gorm-outbox/outbox/transports/internal/provider"
+)
+
+// Postmark's limits. It does not define its megabyte, so the sizes assume the larger one.
+const (
+	maxSize          = 10 << 20
+	maxBody          = 5 << 20
+	maxSubject       = 2000
+	maxFrom          = 255
+	maxTag           = 1000
+	maxMetadata      = 10
+	maxMetadataKey   = 20
+	maxMetadataValue = 80
+)
+
+const metadataPrefix = "x-pm-metadata-"
+
+var linkTracking = map[string]string{
+	"none": "None", "htmlandtext": "HtmlAndText", "htmlonly": "HtmlOnly", "textonly": "TextOnly",
+}
+
+// message is the body of a request.
+type message struct {
+	From, To         string
+	Cc, Bcc, ReplyTo string `json:",omitempty"`
+	Subject          string
+	TextBody         string `json:",omitempty"`
+	HTMLBody         string `json:"HtmlBody,omitempty"`
+	Headers          []header
+	Attachments      []attachment      `json:",omitempty"`
+	Metadata         map[string]string `json:",omitempty"`
+	MessageStream    string            `json:",omitempty"`
+	Tag              string            `json:",omitempty"`
+	TrackOpens       *bool             `json:",omitempty"`
+	TrackLinks       string            `json:",omitempty"`
+}
+
+type header struct{ Name, Value string }
+
+type attachment struct {
+	Name        string
+	Content     []byte // encoding/json writes it in base64
+	ContentType string
+	ContentID   string `json:",omitempty"`
+}
+
+// encode returns the body of the request, or the failure of an email that Postmark would refuse.
+func encode(e email.Email, a mailapi.Addresses, stream string) ([]byte, error) {
+	m := message{
+		From: mailboxes(a.From), To: mailboxes(a.To), ReplyTo: mailboxes(a.ReplyTo),
+		Cc: mailboxes(a.Cc...), Bcc: mailboxes(a.Bcc...),
+		Subject: e.Subject, TextBody: e.Text, HTMLBody: e.HTML,
+		MessageStream: stream, Metadata: map[string]string{},
+	}
+	if err := mailapi.CheckControlHeaders(e.Headers, "X-PM-"); err != nil {
+		return nil, err
+	}
+	headers := withIdentity(e, a.From.Address)
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		if err := m.addHeader(name, headers[name]); err != nil {
+			return nil, err
+		}
+	}
+	for _, f := range e.Files {
+		file := attachment{Name: f.Name, Content: f.Content, ContentType: f.ContentType}
+		if f.ContentID != "" {
+			file.ContentID = "cid:" + f.ContentID
+		}
+		m.Attachments = append(m.Attachments, file)
+	}
+	if limit := m.exceededLimit(); limit != "" {
+		return nil, mailapi.Unsendable(limit)
+	}
+	var body bytes.Buffer
+	encoder := json.NewEncoder(&body)
+	encoder.SetEscapeHTML(false) // escapes would count toward the size of the request
+	if err := encoder.Encode(m); err != nil {
+		return nil, mailapi.Unsendable("encode")
+	}
+	return body.Bytes(), nil
+}
+
+// withIdentity returns the email's headers, and those that identify it as they do by SMTP. A header
+// that the email already has stays as it is.
+func withIdentity(e email.Email, from string) map[string]string {
+	headers := map[string]string{
+		"Message-ID": "<" + messageid.Derive(e.ProviderKey, from) + ">", "X-PM-KeepID": "true",
+	}
+	if e.Reference != "" {
+		headers[metadataPrefix+provider.ReferenceName] = e.Reference
+	}
+	for own := range e.Headers {
+		maps.DeleteFunc(headers, func(name, _ string) bool { return strings.EqualFold(name, own) })
+	}
+	maps.Copy(headers, e.Headers)
+	return headers
+}
+
+// addHeader adds a header, or sets the field that the API has in its place.
+func (m *message) addHeader(name, value string) error {
+	setting := strings.TrimSpace(value)
+	switch lower := strings.ToLower(name); {
+	case lower == "x-pm-message-stream":
+		m.MessageStream = cmp.Or(setting, m.MessageStream)
+	case lower == "x-pm-tag":
+		m.Tag = setting
+	case lower == "x-pm-trackopens":
+		track, err := strconv.ParseBool(strings.ToLower(setting))
+		if err != nil {
+			return mailapi.Unsendable("track_opens")
+		}
+		m.TrackOpens = &track
+	case lower == "x-pm-tracklinks":
+		if m.TrackLinks = linkTracking[strings.ToLower(setting)]; m.TrackLinks == "" {
+			return mailapi.Unsendable("track_links")
+		}
+	case strings.HasPrefix(lower, metadataPrefix):
+		key := name[len(metadataPrefix):]
+		if key == "" || len(key) > maxMetadataKey {
+			return mailapi.Unsendable("metadata_key")
+		}
+		if utf8.RuneCountInString(setting) > maxMetadataValue {
+			return mailapi.Unsendable("metadata_value_too_long")
+		}
+		m.Metadata[key] = setting
+	default:
+		m.Headers = append(m.Headers, header{name, value})
+	}
+	return nil
+}
+
+// exceededLimit returns the code of a limit that the message exceeds, or "". Postmark would report
+// most of them with the same error as an unverified sender.
+func (m *message) exceededLimit() string {
+	size := len(m.TextBody) + len(m.HTMLBody)
+	for _, file := range m.Attachments {
+		size += base64.StdEncoding.EncodedLen(len(file.Content))
+	}
+	switch {
+	case max(len(m.TextBody), len(m.HTMLBody)) > maxBody:
+		return "body_too_large"
+	case size > maxSize:
+		return "too_large"
+	case utf16Length(m.Subject) > maxSubject:
+		return "subject_too_long"
+	case utf16Length(m.From) > maxFrom:
+		return "from_too_long"
+	case utf16Length(m.Tag) > maxTag:
+		return "tag_too_long"
+	case len(m.Metadata) > maxMetadata:
+		return "too_many_metadata_fields"
+	}
+	return ""
+}
+
+func utf16Length(s string) int { return len(utf16.Encode([]rune(s))) }

@@ -1,0 +1,85 @@
+package mailapi
+
+import (
+	"net/mail"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// maxRecipients is the limit of both APIs for To, Cc and Bcc together.
+const maxRecipients = 50
+
+// Addresses are the mailboxes of an email.
+type Addresses struct {
+	From, To, ReplyTo mail.Address   // ReplyTo may be empty
+	Cc, Bcc           []mail.Address // the recipients of copies
+}
+
+// Punycode converts a domain that is not ASCII to the form that DNS uses.
+type Punycode func(domain string) (string, error)
+
+// Prepare returns the addresses in ASCII, without the copies that repeat an earlier recipient. It
+// returns a failure if the APIs would refuse them, because their errors do not always say which
+// address is at fault.
+func (a Addresses) Prepare(punycode Punycode) (Addresses, error) {
+	if problem := punycode.convert(&a.To); problem != "" {
+		return a, &policy.Failure{Category: policy.CategoryNumber, Code: problem, Unattempted: true}
+	}
+	if problem := punycode.convert(&a.From); problem != "" {
+		return a, Account("from_" + problem) // every email has it, so none is rejected for it
+	}
+	if a.ReplyTo.Address != "" {
+		if problem := punycode.convert(&a.ReplyTo); problem != "" {
+			return a, Unsendable("reply_to_" + problem)
+		}
+	}
+	seen := map[string]bool{strings.ToLower(a.To.Address): true}
+	for _, copies := range []*[]mail.Address{&a.Cc, &a.Bcc} {
+		var kept []mail.Address
+		for _, mailbox := range *copies {
+			if problem := punycode.convert(&mailbox); problem != "" {
+				return a, Unsendable("copy_" + problem)
+			}
+			if key := strings.ToLower(mailbox.Address); !seen[key] {
+				seen[key] = true
+				kept = append(kept, mailbox)
+			}
+		}
+		*copies = kept
+	}
+	if len(seen) > maxRecipients {
+		return a, Unsendable("too_many_recipients")
+	}
+	return a, nil
+}
+
+// Copies returns Cc and Bcc.
+func (a Addresses) Copies() []mail.Address { return slices.Concat(a.Cc, a.Bcc) }
+
+var hostName = regexp.MustCompile(`^[A-Za-z0-9-]{1,63}(\.[A-Za-z0-9-]{1,63})*$`)
+
+// convert changes the domain of a mailbox to ASCII. It returns the code of a problem, or "".
+func (p Punycode) convert(mailbox *mail.Address) (problem string) {
+	local, domain, _ := strings.Cut(mailbox.Address, "@")
+	if !IsASCII(local) {
+		return "non_ascii_address"
+	}
+	var err error
+	if !IsASCII(domain) {
+		domain, err = p(domain)
+	}
+	if err != nil || !hostName.MatchString(domain) {
+		return "malformed_address"
+	}
+	mailbox.Address = local + "@" + domain
+	return ""
+}
+
+// IsASCII reports whether s has only ASCII characters.
+func IsASCII(s string) bool {
+	return !strings.ContainsFunc(s, func(r rune) bool { return r > unicode.MaxASCII })
+}
