@@ -1,6 +1,7 @@
 // Package cloud holds what the cloud queue transports share. Package amazon delivers to Amazon SQS
-// and SNS, package google to Google Pub/Sub, and package azure to Azure Service Bus. A program
-// compiles only the client of the provider that it imports.
+// and SNS, package google to Google Pub/Sub, and package azure to Azure Service Bus. Package
+// amazonses sends email through Amazon SES. A program compiles only the clients of the packages
+// that it imports.
 //
 // Together they form a separate module, so the core does not depend on these clients.
 package cloud
