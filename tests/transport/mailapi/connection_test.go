@@ -30,7 +30,7 @@ import (
 
 const nowhere = "https://mail.invalid"
 
-func TestContract(t *testing.T) {
+func TestTheSendersPassTheContractOfTransports(t *testing.T) {
 	eachAPI(t, func(t *testing.T, a api) {
 		transporttest.Run(t, transporttest.Case{
 			Delivery: deliveryTo(recipient), Secrets: []string{token, accessKey}, NoKey: true,
