@@ -56,7 +56,7 @@ func TestFailuresIsReadAtAGlance(t *testing.T) {
 	rig.Exec(t, db, incident)
 	page.Click("Last day")
 	look("outage", "Trouble")
-	require.Regexp(t, `(?s)In reset, 20 of 100 messages were lost.*In email, 169 of 1,900 messages ran late`, page.Text("#verdict"))
+	require.Regexp(t, `(?s)In reset, 20 of 100 messages failed for good or expired.*In email, 169 of 1,900 messages ran late`, page.Text("#verdict"))
 
 	page.Visit(home + "failures?last=day&tenant=Shop-1")
 	look("unknown", "Unknown")
