@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"github.com/gorm-outbox/outbox"
 )
 
 // chooseRecent turns the parameter last into the start of a period, unless the filter has its own
@@ -24,6 +26,23 @@ func (h *Handler) chooseRecent(r *http.Request, f *failures) error {
 	f.last = recent[i].Name
 	f.Query.Set("ended_from", iso(now.Add(-recent[i].length).Truncate(time.Minute)))
 	return nil
+}
+
+// chartStep returns the duration of a bar for the period that [health.Evidence.SumUp] reads.
+func chartStep(f outbox.Filter, now time.Time) time.Duration {
+	if f.EndedFrom.IsZero() {
+		return stepFor(week, maxBars)
+	}
+	to := f.EndedTo
+	if to.IsZero() || to.Year() >= 9999 {
+		to = now
+	}
+	// A Duration cannot hold the length of every period, so this counts in seconds.
+	days := (to.Unix() - f.EndedFrom.Unix()) / int64(day/time.Second)
+	if days >= maxBars {
+		return time.Duration(days/maxBars+1) * day
+	}
+	return stepFor(to.Sub(f.EndedFrom).Truncate(time.Minute), maxBars)
 }
 
 func (f failures) hasTimes() bool { return f.Query.Has("ended_from") || f.Query.Has("ended_to") }

@@ -46,7 +46,7 @@ func (l layout) Blame(topic, tenant string, n int64) blame {
 
 // For returns a copy of b for messages that have failed with this category.
 func (b blame) For(category string) blame {
-	b.reports = category == "bounced" || category == "reported_failed"
+	b.reports = isReport(category)
 	return b
 }
 

@@ -1,6 +1,9 @@
 package dashboard
 
-import "github.com/gorm-outbox/outbox/policy"
+import (
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+)
 
 // meanings explain the categories to people who do not know the library. They include those that
 // only the summary of a period has.
@@ -38,6 +41,21 @@ var meanings = map[policy.Category]string{
 	"expired": "The message expired before it could be sent.",
 	"": "A pause, a rate or a breaker held the message back, no processor was running, or " +
 		"other messages came first.",
+}
+
+// reportCategories are the categories under which the summary of a period counts failure reports.
+var reportCategories = map[string]outbox.ReportStatus{
+	"bounced": outbox.ReportBounced, "reported_failed": outbox.ReportFailed,
+}
+
+func isReport(category string) bool { return reportCategories[category] != "" }
+
+// causeName returns a category and a code, or a description for messages that were only delayed.
+func causeName(category, code string) string {
+	if category == "" {
+		return "Delayed without a failed attempt"
+	}
+	return errorName(category, code)
 }
 
 // meaning explains a category. It is empty for one that a transport has defined.

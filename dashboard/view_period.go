@@ -149,13 +149,8 @@ func (p *period) Messages(pairs ...string) url.Values {
 	return filterQuery(q)
 }
 
-// Name returns the category and the code, or a description for messages that were only delayed.
-func (c periodCause) Name() string {
-	if c.Category == "" {
-		return "Delayed without a failed attempt"
-	}
-	return errorName(c.Category, c.Code)
-}
+// Name returns the cause for people.
+func (c periodCause) Name() string { return causeName(c.Category, c.Code) }
 
 // summary pairs a period with the layout of its database, which its links need.
 type summary struct {

@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 	"time"
 
@@ -11,6 +10,9 @@ import (
 
 // maxBars keeps each bar of a chart wide enough to be clicked.
 const maxBars = 42
+
+// maxLabels is the number of times that fit on the axis.
+const maxLabels = 8
 
 // steps are the possible durations of a bar, and the possible intervals between axis labels.
 var steps = []time.Duration{
@@ -43,23 +45,23 @@ type bar struct {
 
 	End                                time.Time
 	SentPath, FailedPath, AffectedPath string
-	NoAttempts, NoMessages             bool       // no data, as opposed to zero
-	Label                              bool       // the axis shows its time
-	NearEnd                            bool       // its label would not fit on a narrow screen
-	Query                              url.Values // zooms in on the bar; nil if it is the only one
+	NoAttempts, NoMessages             bool // no data, as opposed to zero
+	Label                              bool // the axis shows its time
+	NearEnd                            bool // its label would not fit on a narrow screen
 }
 
 // Chart draws the period.
 func (p *period) Chart() periodChart {
 	var c periodChart
-	for _, b := range p.Buckets {
+	buckets := p.bars()
+	for _, b := range buckets {
 		c.Top, c.Bottom = max(c.Top, b.Sent+b.Failed), max(c.Bottom, b.Affected)
 	}
 	c.Top, c.Bottom = roundScale(c.Top), roundScale(c.Bottom)
-	labels := stepFor(p.To.Sub(p.From), 8)
-	for i, bucket := range p.Buckets {
+	labels := stepFor(p.To.Sub(p.From), maxLabels)
+	for i, bucket := range buckets {
 		b := bar{PeriodBucket: bucket, End: bucket.Start.Add(p.Step)}
-		if b.End.After(p.To) {
+		if i == len(buckets)-1 {
 			b.End = p.To
 		}
 		sent := height(b.Sent, c.Top)
@@ -67,23 +69,65 @@ func (p *period) Chart() periodChart {
 		b.FailedPath = column(100-sent, -failedHeight(bucket, c.Top))
 		b.AffectedPath = column(0, height(b.Affected, c.Bottom))
 		b.NoAttempts = p.CountedSince.IsZero() || !b.End.After(p.CountedSince)
-		b.NoMessages = b.Affected == 0 && b.Start.Before(p.Since)
-		// A label is to the right of its time, and needs room there.
-		b.Label = b.Start.Sub(b.Start.Truncate(labels)) < p.Step && 10*i < 9*len(p.Buckets)
-		b.NearEnd = 4*i >= 3*len(p.Buckets)
-		if len(p.Buckets) > 1 {
-			b.Query = url.Values{"topic": {p.Topic}, "from": {iso(b.Start)}, "to": {iso(b.End)}}
+		if p.TenantID != "" { // its attempts come from the records that the scan has reached
+			b.NoAttempts = b.Failed == 0 && b.Start.Before(p.Since)
 		}
+		b.NoMessages = b.Affected == 0 && b.Start.Before(p.Since)
+		b.Label = b.Start.Sub(b.Start.Truncate(labels)) < p.Step
+		if p.To.Sub(p.From) > maxLabels*labels { // even the longest interval would crowd the axis
+			b.Label = i%(len(buckets)/maxLabels+1) == 0
+		}
+		// A label is to the right of its time, and needs room there.
+		b.Label = b.Label && 10*i < 9*len(buckets)
+		b.NearEnd = 4*i >= 3*len(buckets)
 		c.Bars = append(c.Bars, b)
 	}
 	return c
+}
+
+// bars returns the buckets to draw. A period that ends now has a minute more than its name says. As
+// a bar of its own, that minute would look like the end of an outage, so it joins the previous one.
+func (p *period) bars() []outbox.PeriodBucket {
+	n := len(p.Buckets) - 1
+	if n < 1 || p.To.Sub(p.Buckets[n].Start) > min(time.Minute, p.Step/10) {
+		return p.Buckets
+	}
+	bars, rest := slices.Clone(p.Buckets[:n]), p.Buckets[n]
+	bars[n-1].Sent += rest.Sent
+	bars[n-1].Failed += rest.Failed
+	bars[n-1].Affected += rest.Affected
+	return bars
+}
+
+// During returns the URL of the current page for another period.
+func (s summary) During(start, end time.Time) string {
+	from, to := iso(start), iso(end)
+	if s.Page.Template == "topic" {
+		return s.Page.URL("topic", "topic", s.Topic, "from", from, "to", to) + "#period"
+	}
+	s.Page.Root = root(s.Page.request) // in a Fleet, stay on the page of all databases
+	return s.Page.URL("failures",
+		"topic", s.Topic, "tenant", s.TenantID, "ended_from", from, "ended_to", to)
+}
+
+// Eventful reports whether the period has an attempt or an affected message.
+func (p *period) Eventful() bool {
+	return p.Attempts() != outbox.PeriodBucket{} || p.Earlier != nil && p.Earlier.Affected > 0
+}
+
+// HasGaps reports whether some bar has no data.
+func (c periodChart) HasGaps() bool {
+	return slices.ContainsFunc(c.Bars, func(b bar) bool { return b.NoAttempts || b.NoMessages })
 }
 
 // Half returns the middle of the scale of attempts.
 func (c periodChart) Half() int64 { return c.Top / 2 }
 
 // Days reports whether the period is longer than a day, so that its labels need a date.
-func (p *period) Days() bool { return p.To.Sub(p.From) > day }
+func (p *period) Days() bool { return p.To.Sub(p.From) > day+time.Minute }
+
+// WholeDays reports whether each bar is a day or more, so that the axis needs no time of day.
+func (p *period) WholeDays() bool { return p.Step >= day }
 
 // roundScale returns a round, even number that is at least n.
 func roundScale(n int64) int64 {

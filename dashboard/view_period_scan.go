@@ -78,7 +78,7 @@ func (s summary) Older() string {
 	case s.Lifetime:
 		from = to.Add(-week)
 	case s.Page.Template == "topic":
-		return s.Page.URL("topic", "topic", s.Topic, "from", iso(from), "to", iso(to)) + "#period"
+		return s.During(from, to)
 	}
 	return s.Page.URL("failures",
 		"topic", s.Topic, "tenant", s.TenantID, "ended_from", iso(from), "ended_to", iso(to))

@@ -39,7 +39,7 @@ func (e Evidence) Complete() bool {
 
 // SumUp reads the summary of the filter's topic and tenant in its period, or of all their messages
 // if it has none. A period without a start is the week before its end. scanFor and earlier are as
-// in [outbox.PeriodOptions].
+// in [outbox.PeriodOptions]. The summary has one bucket, unless the caller has set e.Summed.Step.
 func (e *Evidence) SumUp(
 	db *gorm.DB, p outbox.Plugin, scanFor time.Duration, earlier bool,
 ) (err error) {
@@ -59,9 +59,9 @@ func (e *Evidence) SumUp(
 	}
 	e.Summed = outbox.PeriodOptions{
 		Topic: e.Filter.Topic, TenantID: e.Filter.TenantID,
-		From:    from.UTC().Truncate(time.Minute),
-		To:      to.UTC().Add(time.Minute - 1).Truncate(time.Minute),
-		ScanFor: scanFor, Earlier: earlier && e.HasPeriod(),
+		From: from.UTC().Truncate(time.Minute),
+		To:   to.UTC().Add(time.Minute - 1).Truncate(time.Minute),
+		Step: e.Summed.Step, ScanFor: scanFor, Earlier: earlier && e.HasPeriod(),
 	}
 	e.Stats, err = p.StatsByPeriod(db, e.Summed)
 	return err

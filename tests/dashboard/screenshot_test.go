@@ -48,13 +48,15 @@ func TestScreenshot(t *testing.T) {
 	for _, picture := range []struct{ path, name, hide string }{
 		{"/", "dashboard", "#none"},
 		{"/topic?topic=email&last=day", "dashboard-topic", "#topic, #period, #history > section, #history > .foot"},
+		{"/failures?topic=email&last=day&long=1", "dashboard-failures", ".chips"},
 		{"/redrive?topic=webhook&status=pending", "dashboard-retry", "#none"},
 	} {
 		page.Visit(url + picture.path)
+		page.Settle()
 		// Inter looks like the fonts of common systems, which a server does not have.
 		browser.Eval[string](page, `document.documentElement.style.fontFamily = "Inter, system-ui"`)
 		browser.Eval[any](page, `document.querySelectorAll("`+picture.hide+`").forEach((e) => e.remove())`)
-		page.Await("document.body.offsetHeight < 1300") // the image has the height of the last layout
+		page.Await("document.body.offsetHeight < 1500") // the image has the height of the last layout
 		small := reduce(t, page.Image())
 		require.Less(t, len(small), 150_000, "bytes of %s", picture.name)
 		page.Save(picture.name+".png", small)

@@ -79,6 +79,7 @@ func TestASummaryContinuesByItself(t *testing.T) {
 	page := chromium.Open(t)
 	page.Visit(n.url)
 	require.Contains(t, page.Text(".empty"), "Unknown")
+	page.Press("By time of enqueue")
 	require.Regexp(t, `Sent at once\s+1\+`, page.Text("#groups"))
 	require.Contains(t, page.Text(".progress"), "Reading the remaining messages")
 	n.pass <- struct{}{}

@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -46,7 +45,7 @@ func TestFailuresIsReadAtAGlance(t *testing.T) {
 	page.Visit(home + "failures")
 	page.Click("Last day")
 	look("ordinary", "Minor trouble")
-	words := len(strings.Fields(page.Text("body")))
+	words := wordsBesideTheChart(page)
 	t.Logf("an ordinary day has %d words", words)
 	require.Less(t, words, 175)
 	page.Press("How this is counted")

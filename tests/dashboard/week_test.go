@@ -248,6 +248,8 @@ func (w week) whatHappened(page *browser.Page) {
 	page.Fill("Topic", "email")
 	page.Enter()
 	page.Settle()
+	require.Regexp(page, `(?s)Delayed without a failed attempt.*32.*network / 421.*4`, page.Text(".fates"))
+	page.Press("By time of enqueue")
 	require.Contains(page, page.Text("main"), "4 attempts failed in this period")
 	require.Regexp(page, `Sent late or after a retry\s+36`, page.Text("main"))
 	require.NotContains(page, page.Text("main"), "No failures")
