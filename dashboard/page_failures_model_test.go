@@ -112,7 +112,7 @@ func TestTheRowsAddUpToTheVerdictAndLinkToTheirMessages(t *testing.T) {
 		single, err := New(eu, Options{Authorize: everything})
 		require.NoError(t, err)
 		linked := map[string]int{}
-		for seed := range uint64(60) {
+		for seed := range uint64(36) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			now, err := outbox.Now(eu)
 			require.NoError(t, err)

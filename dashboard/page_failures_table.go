@@ -180,8 +180,8 @@ func (rows causeRows) addListed(e health.Evidence, groups []failureGroup) {
 	}
 }
 
-// mayBeLastError reports whether c may be the last error of some failed or rejected messages. A scan
-// does not tell the last error of those that also have a failure report.
+// mayBeLastError reports whether c may be the last error of some failed or rejected messages.
+// A scan does not tell the last error of those that also have a failure report.
 func (c topicCause) mayBeLastError(o outbox.TopicOutcome) bool {
 	return o.Outcome == "dead" && o.Topic == c.Topic &&
 		(causeOfCount(o) == c || isReport(o.Category))
