@@ -17,6 +17,9 @@ import (
 // link labels the table's numbers, and links those that a filter selects.
 func (t causeTable) link() {
 	s := joinScans(t.Page.Data.(failures).evidence)
+	for i := range t.Others {
+		t.Others[i].Label, t.Others[i].Partial = fateLabels[i], s.partial
+	}
 	for _, r := range t.Rows {
 		for i := range r.Cells {
 			c := &r.Cells[i]

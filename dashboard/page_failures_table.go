@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/health"
+	"github.com/gorm-outbox/outbox/policy"
 )
 
 // fate is what has become of an affected message. Each is a column in the table of a period.
@@ -200,7 +201,13 @@ func countWhere(counts []outbox.TopicOutcome, test func(outbox.TopicOutcome) boo
 type causeTable struct {
 	Rows []*causeRow // the red ones first, and then the largest
 	Page layout
+
+	Others    []outcome // the sums of the rows beyond maxCauseRows; nil if there are none
+	OtherRows int64     // the number of those rows
 }
+
+// maxCauseRows limits the rows of the table, because a transport may use any number of codes.
+const maxCauseRows = 50
 
 // HasTable reports whether the Failures page shows a chart and a table instead of lists. That needs
 // the scan of a period, which ignores every filter but the topic and the tenant.
@@ -225,9 +232,29 @@ func (l layout) CauseTable() causeTable {
 			}
 		}
 	}
-	t := causeTable{slices.SortedFunc(maps.Values(rows), redFirst), l}
+	t := causeTable{Rows: slices.SortedFunc(maps.Values(rows), redFirst), Page: l}
+	if len(t.Rows) > maxCauseRows {
+		sum := causeRow{tenants: health.Tally{}}
+		for _, r := range t.Rows[maxCauseRows:] {
+			sum.add(r)
+			t.OtherRows++
+		}
+		t.Rows, t.Others = t.Rows[:maxCauseRows], sum.Cells[:]
+	}
 	t.link()
 	return t
+}
+
+// Lacks reports whether a list has dead messages that no row offers to redrive, for example because
+// they are counted under their failure report. Suppressed messages need no redrive.
+func (t causeTable) Lacks(list causes) bool {
+	return slices.ContainsFunc(list.Groups, func(g failureGroup) bool {
+		offers := func(r *causeRow) bool {
+			return r.topicCause == causeOfGroup(g.FailureGroup) && t.Redrive(r) != nil
+		}
+		suppressed := g.Category == string(policy.CategorySuppressed)
+		return !suppressed && !slices.ContainsFunc(t.Rows, offers)
+	})
 }
 
 func redFirst(a, b *causeRow) int {

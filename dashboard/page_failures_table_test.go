@@ -170,3 +170,27 @@ func TestEveryPeriodHasAChartButItsJSONHasOneBucket(t *testing.T) {
 		}
 	})
 }
+
+func TestTheCausesBeyondTheLimitShareARow(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		enqueue(t, db, maxCauseRows+3, outbox.Message{Topic: "webhook"})
+		exec(t, db, `UPDATE outbox SET status = 'failed', attempts = 1, dead_at = created_at,
+			last_error_category = 'network', last_error_code = id`)
+		numbers := numbersOf(get(t, h, "/failures?last=day"))
+		require.Len(t, numbers, maxCauseRows+1)
+		require.Contains(t, numbers[maxCauseRows], "Other causes, Dead 3")
+	})
+}
+
+func TestDeadMessagesWithAFailureReportCanBeRedriven(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		byType := func() *html.Node { return withClass(get(t, h, "/failures?last=day"), "fold")[0] }
+		bounce(t, db, 3)
+		require.NotContains(t, byType().Attr, html.Attribute{Key: "open"})
+		exec(t, db, "UPDATE outbox SET report_status = 'failed', report_at = dead_at")
+		require.Contains(t, byType().Attr, html.Attribute{Key: "open"})
+		require.Contains(t, pageText(byType()), "Redrive…")
+	})
+}

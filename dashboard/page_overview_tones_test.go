@@ -22,6 +22,7 @@ func TestTheOverviewListsBusyTopicsWithDeleteSent(t *testing.T) {
 	sendOne(t, db, "acme")
 	h.overview.expire()
 	require.Contains(t, pageText(get(t, h, "/")), "email On time")
+	require.Contains(t, pageText(get(t, h, "/failures?topic=sms")), "No failures", "a quiet topic is no typo")
 
 	enqueue(t, db, 1, outbox.Message{Topic: "email"})
 	h.overview.expire()
