@@ -71,6 +71,11 @@ var effects = map[string]effect{
 	"outbox cancel --topic email --type newsletter": {leaves: "outbox WHERE status = 'cancelled'"},
 	"outbox cancel --blocking":                      {given: blocking, leaves: "outbox WHERE status = 'cancelled'"},
 
+	"outbox cancel --topic email --type newsletter --enqueued-from 2026-01-31T09:00:00Z": {
+		given: update + "created_at = '2026-02-02'", leaves: "outbox WHERE status = 'cancelled'",
+	},
+	"outbox resume --topic email --type newsletter": {given: paused + " --type newsletter", prints: "resumed"},
+
 	"outbox cancel --topic webhook --tenant north --recipient http://127.0.0.1:9000/hooks": {
 		given:  retrying + ", topic = 'webhook', tenant_id = 'north', recipient = 'http://127.0.0.1:9000/hooks'",
 		leaves: "outbox WHERE status = 'cancelled' AND failing_since IS NULL",
