@@ -1,0 +1,142 @@
+package dashboard
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// Workers keep sending during a cancellation, so its pages lead the user to pause the messages
+// before it, and to resume their lane afterwards.
+
+// pauses returns the paused lanes. It returns none if they cannot be read, because a cancellation
+// must also work for a database role that has no access to them.
+func (h *Handler) pauses(r *http.Request) []outbox.LaneState {
+	lanes, _ := h.options.Plugin.Lanes(h.db.WithContext(r.Context()))
+	return slices.DeleteFunc(lanes, func(l outbox.LaneState) bool {
+		return l.Reason != policy.HoldPaused
+	})
+}
+
+// covering returns the pauses that hold every message with the topic, tenant and type of selected.
+func covering(pauses []outbox.LaneState, selected outbox.Lane) []outbox.LaneState {
+	return slices.DeleteFunc(slices.Clone(pauses), func(l outbox.LaneState) bool {
+		return l.Topic != selected.Topic || l.Type != "" && l.Type != selected.Type ||
+			l.TenantID != "" && l.TenantID != selected.TenantID
+	})
+}
+
+// describeDelivery notes whether workers can send the messages that the user is about to cancel.
+func (c *confirmation) describeDelivery(pauses []outbox.LaneState) {
+	c.Pauses = covering(pauses, laneOf(c.Filter))
+	switch {
+	case len(c.Pauses) > 0, c.Count == 0 && !c.More, c.Filter.Has("blocking"):
+	case len(c.Named) > 0 && len(c.Filter["id"]) <= pageSize: // all selected messages are known
+		c.Delivering = slices.ContainsFunc(c.Named, func(m outbox.Record) bool {
+			lane := outbox.Lane{Topic: m.Topic, TenantID: m.TenantID, Type: m.Type}
+			return !m.Status.Terminal() && len(covering(pauses, lane)) == 0
+		})
+	default:
+		c.Delivering = true
+	}
+}
+
+// pauseOffer is a link to the page that pauses the messages of a filter.
+type pauseOffer struct {
+	outbox.Lane
+	URL string
+}
+
+// PauseFor returns a link for the narrowest lane that covers a filter and that the user may pause,
+// or nil if there is none. The page of the link leads back to the filter's cancellation.
+func (l layout) PauseFor(filter url.Values) *pauseOffer {
+	lane := laneOf(filter)
+	switch {
+	case lane.Topic == "":
+		return nil
+	case lane.Type != "" && l.May(Pause, lane.Topic, ""):
+		lane.TenantID = ""
+	case l.May(Pause, lane.Topic, lane.TenantID):
+		lane.Type = ""
+	case l.May(Pause, lane.Topic, ""):
+		lane = outbox.Lane{Topic: lane.Topic}
+	default:
+		return nil
+	}
+	q := laneQuery(lane)
+	q.Set("cancel", filter.Encode())
+	return &pauseOffer{lane, l.With("pause", q)}
+}
+
+// HoldsMore reports whether a lane that covers a filter also covers other unsent messages, if there
+// are any.
+func (layout) HoldsMore(lane outbox.Lane, filter url.Values) bool {
+	filter = maps.Clone(filter)
+	filter.Del("status")
+	return filter.Encode() != laneQuery(lane).Encode()
+}
+
+// cancelling returns the filter of the cancellation from which the user has come to pause a lane.
+// It returns nil if the query or form has none, or an invalid one.
+func cancelling(form url.Values) url.Values {
+	q, err := url.ParseQuery(form.Get("cancel"))
+	if err != nil {
+		return nil
+	}
+	if f, err := parseFilter(q); err != nil || f.Topic == "" {
+		return nil
+	}
+	return filterQuery(q)
+}
+
+// Cancelling returns the filter of the cancellation to which the page leads back, or nil.
+func (l layout) Cancelling() url.Values { return cancelling(l.request.URL.Query()) }
+
+// afterCancel is what the user needs to know to resume delivery after a cancellation.
+type afterCancel struct {
+	Pauses  []outbox.LaneState // those that still cover the selection
+	Filter  url.Values         // selects the messages that Left counts
+	Left    int64              // pending and in-flight messages, at most countLimit
+	Counted bool               // false if counting failed or timed out
+}
+
+// Capped reports whether there may be more messages than Left.
+func (a afterCancel) Capped() bool { return a.Left == countLimit }
+
+// readAfterCancel returns the current state of an operation's messages. It returns nil unless the
+// operation is a cancellation that has ended, and a person is looking at it.
+func (h *Handler) readAfterCancel(r *http.Request, op operation) *afterCancel {
+	if op.Action != Cancel || op.State == outbox.OperationRunning || !isForPerson(r) {
+		return nil
+	}
+	// The filter's other parts, such as IDs or an end time, would hide messages enqueued since.
+	lane := laneOf(op.Filter)
+	f := unsentIn(lane, countLimit)
+	f.EnqueuedFrom, _ = parseTime(op.Filter.Get("from")) // queryOf has formatted it
+	after := &afterCancel{Pauses: covering(h.pauses(r), lane), Filter: queryOf(f)}
+	if len(after.Pauses) > 0 {
+		after.Left, after.Counted = h.tryCount(r, f)
+	}
+	return after
+}
+
+// unsentIn returns a filter for the pending and in-flight messages of a lane.
+func unsentIn(lane outbox.Lane, limit int) outbox.Filter {
+	return outbox.Filter{
+		Topic: lane.Topic, TenantID: lane.TenantID, Type: lane.Type, Limit: limit,
+		Statuses: []outbox.Status{outbox.StatusPending, outbox.StatusProcessing},
+	}
+}
+
+// tryCount counts messages for a page that can do without the result.
+func (h *Handler) tryCount(r *http.Request, f outbox.Filter) (n int64, ok bool) {
+	ctx, cancel := context.WithTimeout(r.Context(), h.options.Timeout/2)
+	defer cancel()
+	n, err := h.options.Plugin.Count(h.db.WithContext(ctx), f)
+	return n, err == nil
+}
