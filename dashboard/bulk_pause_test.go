@@ -202,3 +202,10 @@ func TestAFleetStopsAMailingInAllDatabases(t *testing.T) {
 	require.Contains(t, text, "1 message is pending or in flight. Do not resume")
 	require.Equal(t, 2, strings.Count(text, "Resume…"))
 }
+
+func TestBlockingMessagesAreNotSaidToBeSent(t *testing.T) {
+	op := operation{
+		Action: Cancel, State: outbox.OperationFinished, Count: 10, Done: 7, Filter: url.Values{"blocking": {"1"}},
+	}
+	require.Contains(t, op.Result(), "changed in the meantime")
+}

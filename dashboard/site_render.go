@@ -123,8 +123,8 @@ func (l layout) Asset(name string) string { return l.Root + "assets/" + assets[n
 var templates = sync.OnceValue(parseTemplates)
 
 func parseTemplates() map[string]*template.Template {
-	base := template.Must(template.New("layout").Funcs(functions).ParseFS(templateFiles,
-		"templates/layout.html", "templates/parts/*.html", "templates/notices/*.html"))
+	base := template.Must(template.New("layout").Funcs(functions).
+		ParseFS(templateFiles, "templates/layout.html", "templates/parts/*.html"))
 	pages := map[string]*template.Template{}
 	for _, pattern := range []string{"templates/*.html", "templates/fleet/*.html"} {
 		files, _ := fs.Glob(templateFiles, pattern) // the patterns are valid, so Glob cannot fail
