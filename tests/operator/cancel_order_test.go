@@ -118,3 +118,14 @@ func TestTheLimitOfCancelAllReplacesLockedMessages(t *testing.T) {
 	require.EqualValues(t, 2, n)
 	require.Equal(t, 2, r.Count("status = 'cancelled' AND id IN (2, 3)"))
 }
+
+func TestCancelAllFinishesOneTopicBeforeTheNext(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	rig.Enqueue(t, r.DB, slices.Repeat([]outbox.Message{{Topic: "email"}, {Topic: "sms"}}, 600)...)
+	n, err := cancelAll(outbox.Filter{All: true})(r.DB, func(int64) {
+		require.Zero(t, r.Count("status = 'pending' AND topic = 'email'"))
+	})
+	require.NoError(t, err)
+	require.EqualValues(t, 1200, n)
+}
