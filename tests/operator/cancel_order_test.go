@@ -44,14 +44,14 @@ func TestCancelAllStartsWithTheNewestDueMessages(t *testing.T) {
 	})
 }
 
-func TestCancelAllDoesNotRestBetweenChunks(t *testing.T) {
+func TestCancelAllRestsOnlyBrieflyBetweenChunks(t *testing.T) {
 	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
 		r.Enqueue(1001, rig.Mail("due"))
 		slow := func(int64) { rig.Pass(time.Second) } // a rest depends on how long its chunk took
 		began := time.Now()
 		_, err := cancelAll(outbox.Filter{Topic: "email"})(r.DB, slow)
 		require.NoError(t, err)
-		require.Equal(t, 2*time.Second, time.Since(began))
+		require.Equal(t, 2*time.Second+20*time.Millisecond, time.Since(began))
 	})
 }
 
