@@ -84,6 +84,7 @@ func TestStoppingAMailingInAFleetFitsOnAPhone(t *testing.T) {
 		page.Screenshot("mailing-fleet-" + name)
 	}
 	page.Visit(publish(t, fleet, fleet.Run) + "messages?topic=email&type=" + long)
+	page.Press("Live") // the check is slow, and a refresh would replace the link during the click
 	check("list", "2 messages match")
 	page.Click("Cancel in all databases…")
 	page.Click("Pause first…")
