@@ -31,7 +31,8 @@ jobs:
           ssh-key: ${{ secrets.RELEASE_KEY }}
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: "1.26" # as in ci.yml, which rehearses these steps
+          check-latest: true # the command is built with the latest security fixes
           cache-dependency-path: "**/go.sum"
       - name: check that CI has passed on this commit of main
         run: |
