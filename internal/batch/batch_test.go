@@ -212,3 +212,12 @@ func TestNoSampleIsSentToAProviderThatWorks(t *testing.T) {
 		require.Equal(t, calls, tr.calls)
 	}
 }
+
+func TestOnlyAtMostOnceKeepsARefusalBesideALostResponseWhole(t *testing.T) {
+	for atMostOnce, want := range map[bool]int{false: 99, true: 0} {
+		tr := trial{err: errors.Join(refusal, lost), bad: func(id int64) bool { return id == 7 }}
+		tr.AtMostOnce, tr.claim.Attempt = atMostOnce, 1
+		_, sent := tr.deliver(t.Context())
+		require.Equal(t, want, sent)
+	}
+}

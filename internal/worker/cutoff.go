@@ -51,7 +51,7 @@ func stoppedFailure(err error) *policy.Failure {
 	if err == nil {
 		return nil
 	}
-	f, _ := policy.AsFailure(policy.TimedOut(err))
+	f := policy.FailureOf(policy.TimedOut(err))
 	cancelled := wrapsCanceled(err)
 	answered := f.Category == policy.CategoryRateLimited || policy.Classify(err) == policy.Permanent
 	if f.Category == policy.CategoryPanic || answered && !cancelled {

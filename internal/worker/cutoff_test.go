@@ -68,6 +68,7 @@ func TestACutoffJudgesWhatTheTransportReturns(t *testing.T) {
 		"wrapped":     {&failure{Category: policy.CategoryNetwork, Err: context.Canceled}, pending, failed, 1, codeStopped},
 		"misjudged":   {&failure{Class: policy.Permanent, Err: context.Canceled}, pending, failed, 1, codeStopped},
 		"denied":      {&failure{Unattempted: true, Err: errors.Join(context.Canceled)}, pending, failed, 1, codeStopped},
+		"joined":      {errors.Join(&failure{}, &failure{OutcomeUnknown: true}), pending, failed, 1, codeStopped},
 		"not sent":    {&failure{Category: policy.CategoryTimeout}, pending, pending, 1, codeStopped},
 		"unattempted": {&failure{Unattempted: true}, pending, pending, 0, codeStopped},
 	} {

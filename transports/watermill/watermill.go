@@ -215,7 +215,7 @@ func failure(ctx context.Context, err error) error {
 	case err == nil:
 		return nil
 	case said:
-		f.Err = nil
+		f.OutcomeUnknown, f.Err = policy.FailureOf(err).OutcomeUnknown, nil
 		return &f
 	case ctx.Err() != nil:
 		return &policy.Failure{

@@ -173,6 +173,10 @@ func TestPublishersErrors(t *testing.T) {
 				"%s: %w", secret, policy.Failure{Category: policy.CategoryRejected, Code: "x", Err: errors.New(secret)},
 			)
 		}, policy.Failure{Category: policy.CategoryRejected, Code: "x"}},
+		"a failure and a lost response": {
+			func() error { return errors.Join(policy.Failure{Code: "x"}, context.DeadlineExceeded) },
+			policy.Failure{Code: "x", OutcomeUnknown: true},
+		},
 		"panic": {
 			func() error { panic(secret) },
 			policy.Failure{Category: policy.CategoryPanic, Code: "string", OutcomeUnknown: true},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/unsent"
 )
 
 // reserved lists the headers that the application cannot set. They concern a single connection,
@@ -95,7 +96,9 @@ func lookUp[T any](
 		}
 	}()
 	found, err = f(ctx, d)
-	if _, said := policy.AsFailure(err); err != nil && !said {
+	if _, said := policy.AsFailure(err); said {
+		err = unsent.Failure(err)
+	} else if err != nil {
 		err = failed(err)
 	}
 	return found, err

@@ -22,6 +22,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/jsoncheck"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/internal/unsent"
 )
 
 // Content types of the formats.
@@ -46,7 +47,9 @@ func Encode(f Format, d outbox.Delivery) (w Wire, err error) {
 		}
 	}()
 	w, err = f.Encode(d)
-	if _, ok := policy.AsFailure(err); err != nil && !ok {
+	if _, ok := policy.AsFailure(err); ok {
+		err = unsent.Failure(err)
+	} else if err != nil {
 		err = formatError(err)
 	}
 	return w, err
