@@ -57,7 +57,9 @@ func (h *healthy) limited(t *testing.T) outbox.Transport {
 	return limited
 }
 
-func (h *healthy) bySMTP(t *testing.T) outbox.Transport {
+func (h *healthy) bySMTP(t *testing.T) outbox.Transport { return emailsBy(t, h.smtpSender(t)) }
+
+func (h *healthy) smtpSender(t *testing.T) *smtp.Sender {
 	sender, err := smtp.New(smtp.Config{
 		Host: "mail.invalid", TLS: smtp.NoTLS,
 		Dial: func(context.Context, string, string) (net.Conn, error) {
@@ -68,7 +70,7 @@ func (h *healthy) bySMTP(t *testing.T) outbox.Transport {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sender.Close()) })
-	return emailsBy(t, sender)
+	return sender
 }
 
 func (h *healthy) serveSMTP(ctx context.Context, conn net.Conn) {
