@@ -53,3 +53,20 @@ func TestTheSampleGatewayHasAnUnknownOutcomeAfterAResetStream(t *testing.T) {
 		require.Equal(t, policy.CategoryOutcomeUnknown, outcome.Category)
 	}
 }
+
+// net/http repeats a request with an Idempotency-Key if a reused connection breaks.
+func TestTheSampleGatewayDoesNotRepeatARequestThatWasRead(t *testing.T) {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		if requests.Add(1) == 2 {
+			panic(http.ErrAbortHandler)
+		}
+	}))
+	defer server.Close()
+	gateway, d := Gateway{server.URL, server.Client()}, outbox.Delivery{ProviderKey: "1", Payload: []byte("{}")}
+	_, err := gateway.Send(t.Context(), d)
+	require.NoError(t, err)
+	_, err = gateway.Send(t.Context(), d)
+	require.EqualValues(t, 2, requests.Load())
+	require.True(t, policy.SettleAtMostOnce(err, 1, 8, policy.Backoff{}, 0).Unknown)
+}

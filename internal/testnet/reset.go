@@ -33,6 +33,7 @@ const dataFrame, resetFrame, settingsFrame, goAwayFrame = 0, 3, 4, 7
 
 // These frames end the first request of an HTTP/2 connection.
 var (
+	StreamInvalid = frame(resetFrame, 1, 1)     // PROTOCOL_ERROR, after which net/http may retry
 	StreamFailed  = frame(resetFrame, 1, 2)     // INTERNAL_ERROR
 	StreamRefused = frame(resetFrame, 1, 7)     // REFUSED_STREAM: it was not processed
 	GoneAfter     = frame(goAwayFrame, 0, 1, 0) // it may have been processed
@@ -50,6 +51,13 @@ func frame(kind byte, stream uint32, payload ...uint32) []byte {
 // Ending starts an HTTP/2 server that reads the first request of each connection, which must have a
 // body. It then sends the frame last, and closes the connection.
 func Ending(t testing.TB, last []byte) *httptest.Server {
+	server, _ := CountingEnds(t, last)
+	return server
+}
+
+// CountingEnds is like [Ending], and also counts the requests that the server has read.
+func CountingEnds(t testing.TB, last []byte) (server *httptest.Server, requests *atomic.Int64) {
+	requests = new(atomic.Int64)
 	serve := func(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 		const preface, endsStream = 24, 1
 		_, _ = io.CopyN(io.Discard, conn, preface)
@@ -63,14 +71,15 @@ func Ending(t testing.TB, last []byte) *httptest.Server {
 				break
 			}
 		}
+		requests.Add(1)
 		_, _ = conn.Write(last)
 		_ = conn.CloseWrite()
 		_, _ = io.Copy(io.Discard, conn)
 	}
-	server := httptest.NewUnstartedServer(nil)
+	server = httptest.NewUnstartedServer(nil)
 	server.EnableHTTP2 = true
 	server.Config.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){"h2": serve}
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	return server
+	return server, requests
 }
