@@ -136,6 +136,15 @@ func TestLongHeaders(t *testing.T) {
 }
 
 // A header with a syntax of its own cannot be encoded.
+func TestContentLanguageIsSent(t *testing.T) {
+	server := startServer(t, false, nil)
+	e := mail()
+	e.Headers = map[string]string{"Content-Language": "es"}
+	_, err := plainSender(t, server.port).Send(t.Context(), e)
+	require.NoError(t, err)
+	require.Equal(t, "es", decoded(t, server.got()[0], "Content-Language"))
+}
+
 func TestHeadersThatCannotBeFolded(t *testing.T) {
 	server := startServer(t, false, nil)
 	for name, value := range map[string]string{
