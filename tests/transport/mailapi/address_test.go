@@ -1,0 +1,21 @@
+package mailapi
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/net/idna"
+)
+
+func TestPostmarkDropsTheInvisibleCharactersOfADomain(t *testing.T) {
+	for _, r := range "\u200b\u00ad\u034f\u200c\u200d\u200e\u202c\u2060\u3164\ufe0f\ufeff" {
+		for _, to := range []string{"guest@example.test" + string(r), "guest@exam" + string(r) + "ple.test"} {
+			require.Contains(t, postmarkAPI.requestFor(t, to, plain).body, `"To":"guest@example.test"`, "%U", r)
+		}
+	}
+	for _, domain := range []string{"نامه\u200cای.example", "ශ්\u200dරී.example"} {
+		ascii, err := idna.Lookup.ToASCII(domain)
+		require.NoError(t, err)
+		require.Contains(t, postmarkAPI.requestFor(t, "guest@"+domain, plain).body, `"guest@`+ascii+`"`)
+	}
+}
