@@ -1,6 +1,7 @@
 package mailapi
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,5 +18,17 @@ func TestPostmarkDropsTheInvisibleCharactersOfADomain(t *testing.T) {
 		ascii, err := idna.Lookup.ToASCII(domain)
 		require.NoError(t, err)
 		require.Contains(t, postmarkAPI.requestFor(t, "guest@"+domain, plain).body, `"guest@`+ascii+`"`)
+	}
+}
+
+func TestSESOmitsANameThatIsTooLong(t *testing.T) {
+	longest := letters(320 - len(`"" <`+recipient+">"))
+	require.Contains(t, sesAPI.requestFor(t, longest+" <"+recipient+">", plain).body, longest)
+	for _, name := range []string{longest + "x", strings.Repeat("ก", 63)} {
+		message := plain
+		message.From = name + " <orders@shop.example>"
+		body := sesAPI.requestFor(t, name+" <"+recipient+">", message).body
+		require.Contains(t, body, `["`+recipient+`"]`)
+		require.Contains(t, body, `"orders@shop.example"`)
 	}
 }
