@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/gorm-outbox/outbox/transports/internal/mailapi"
 )
 
@@ -21,8 +22,9 @@ const (
 	codeForbiddenFile = "411"
 )
 
-// The first two patterns are anchored, because the rest of such a message quotes the email.
+// The first three patterns are anchored, because the rest of such a message quotes the email.
 var (
+	invalidFrom  = regexp.MustCompile(`(?i)^(invalid|error parsing) 'From'`)
 	invalidTo    = regexp.MustCompile(`(?i)^(invalid|error parsing) 'To'`)
 	invalidOther = regexp.MustCompile(`(?i)^(invalid|error parsing) '(Cc|Bcc|Reply-?To)'`)
 	inactiveList = regexp.MustCompile(`(?i)inactive addresses:\s*([^\s,]+(?:\s*,\s*[^\s,]+)*)`)
@@ -63,6 +65,19 @@ func refusal(status int, code, text string, a mailapi.Addresses) *policy.Failure
 	default:
 		return mailapi.ByStatus(status, code)
 	}
+}
+
+// refusesEmptyFile reports whether a file of zero bytes has caused the failure f. Postmark does not
+// document its wording for that, so any invalid request counts unless it blames an address.
+func refusesEmptyFile(f *policy.Failure, body []byte, files []email.File) bool {
+	empty := func(file email.File) bool { return len(file.Content) == 0 }
+	if f.Code != codeInvalid || f.Category != policy.CategoryCredentials ||
+		!slices.ContainsFunc(files, empty) {
+		return false
+	}
+	var said struct{ Message string }
+	_ = json.Unmarshal(body, &said) // it has an ErrorCode, so it is JSON
+	return !invalidFrom.MatchString(said.Message)
 }
 
 // inactive returns the failure of an email with inactive addresses. Postmark may have sent it to
