@@ -71,12 +71,7 @@ func newSender(ctx context.Context, name, url string) (email.Sender, error) {
 			ServerToken: os.Getenv("POSTMARK_SERVER_TOKEN"), BaseURL: url, IncludeResponse: true,
 		})
 	case "ses":
-		cfg, err := config.LoadDefaultConfig(ctx, config.WithBaseEndpoint(url))
-		if err != nil {
-			return nil, err
-		}
-		client := sesv2.NewFromConfig(cfg)
-		return amazonses.New(amazonses.Config{Client: client, IncludeResponse: true})
+		return newSES(ctx, url)
 	case "resend":
 		return resend.New(resend.Config{
 			APIKey: os.Getenv("RESEND_API_KEY"), BaseURL: url, IncludeResponse: true,
@@ -84,6 +79,23 @@ func newSender(ctx context.Context, name, url string) (email.Sender, error) {
 	default:
 		return nil, fmt.Errorf("-sender is %q, must be postmark, ses or resend", name)
 	}
+}
+
+// newSES checks the region and the credentials first, because the sender reports the lack of either
+// only as credentials/not_sent.
+func newSES(ctx context.Context, url string) (email.Sender, error) {
+	cfg, err := config.LoadDefaultConfig(ctx, config.WithBaseEndpoint(url))
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Region == "" {
+		return nil, errors.New("the AWS region is missing; set AWS_REGION")
+	}
+	if _, err := cfg.Credentials.Retrieve(ctx); err != nil {
+		return nil, fmt.Errorf("the AWS credentials are missing; set AWS_PROFILE, or "+
+			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: %w", err)
+	}
+	return amazonses.New(amazonses.Config{Client: sesv2.NewFromConfig(cfg), IncludeResponse: true})
 }
 
 func render(context.Context, outbox.Delivery) (email.Message, error) {

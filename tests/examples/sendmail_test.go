@@ -51,3 +51,21 @@ func TestSendmail(t *testing.T) {
 	require.Contains(t, r.start(command+"pigeon -from shop@example.test").exits(1), "must be postmark, ses or resend")
 	require.Contains(t, r.start(command+"postmark").exits(2), "Usage")
 }
+
+func TestSendmailSaysWhatSESLacks(t *testing.T) {
+	r := newReader(t, "email.md")
+	r.build(".", "sendmail", "")
+	api := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, request *http.Request) {
+		t.Errorf("unexpected request for %s", request.URL.Path)
+	}))
+	defer api.Close()
+	for variables, want := range map[string]string{
+		"AWS_ACCESS_KEY_ID=dummy AWS_SECRET_ACCESS_KEY=dummy": "the AWS region is missing",
+		"AWS_REGION=eu-west-1":                                "the AWS credentials are missing",
+	} {
+		// Without credentials, the SDK would otherwise ask the metadata service of EC2.
+		r.prelude = "AWS_EC2_METADATA_DISABLED=true AWS_EC2_METADATA_SERVICE_ENDPOINT=" + api.URL + " " + variables + "\n"
+		command := "go run . -url " + api.URL + " -sender ses -from shop@example.test -to jose@example.test"
+		require.Contains(t, r.start(command).exits(1), want)
+	}
+}
