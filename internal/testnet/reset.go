@@ -51,12 +51,17 @@ func frame(kind byte, stream uint32, payload ...uint32) []byte {
 // Ending starts an HTTP/2 server that reads the first request of each connection, which must have a
 // body. It then sends the frame last, and closes the connection.
 func Ending(t testing.TB, last []byte) *httptest.Server {
-	server, _ := CountingEnds(t, last)
+	server, _ := ending(t, last, last)
 	return server
 }
 
-// CountingEnds is like [Ending], and also counts the requests that the server has read.
-func CountingEnds(t testing.TB, last []byte) (server *httptest.Server, requests *atomic.Int64) {
+// EndingOnce is like [Ending] for the first request, and counts all requests. Later ones get
+// [StreamFailed], because net/http could otherwise repeat a request forever.
+func EndingOnce(t testing.TB, last []byte) (server *httptest.Server, requests *atomic.Int64) {
+	return ending(t, last, StreamFailed)
+}
+
+func ending(t testing.TB, first, later []byte) (server *httptest.Server, requests *atomic.Int64) {
 	requests = new(atomic.Int64)
 	serve := func(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 		const preface, endsStream = 24, 1
@@ -71,7 +76,10 @@ func CountingEnds(t testing.TB, last []byte) (server *httptest.Server, requests 
 				break
 			}
 		}
-		requests.Add(1)
+		last := first
+		if requests.Add(1) > 1 {
+			last = later
+		}
 		_, _ = conn.Write(last)
 		_ = conn.CloseWrite()
 		_, _ = io.Copy(io.Discard, conn)

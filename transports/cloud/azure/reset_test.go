@@ -31,7 +31,7 @@ func TestAnAttemptMakesOneRequest(t *testing.T) {
 		"gone before the request": {testnet.GoneBefore, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			server, requests := testnet.CountingEnds(t, tt.last)
+			server, requests := testnet.EndingOnce(t, tt.last)
 			transport, err := New(Config{
 				ConnectionString: "Endpoint=sb://" + server.Listener.Addr().String() + keyParts,
 				Entity:           "orders", Client: server.Client(),
