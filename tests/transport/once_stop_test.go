@@ -166,3 +166,23 @@ func TestWithAtMostOnceAStopCutsOffNoCallOfOurQueues(t *testing.T) {
 	requireGentleStops(t, "own code with a sender for each connection", smtp.DefaultMaxConns,
 		func(h *healthy, t *testing.T) outbox.Transport { return ownCode(flatten).transport(h.bySMTP(t)) })
 }
+
+func TestACallBehindOwnCodeKeepsALaterQueueFromHandingBack(t *testing.T) {
+	t.Parallel()
+	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+		recipients, h := enqueueBacklog(t, r), &healthy{}
+		first, second := emailsBy(t, embedding{h.smtpSender(t), flatten}), (&healthy{}).limited(t)
+		both, err := outbox.Batch(outbox.BatchConfig{Size: 1},
+			func(ctx context.Context, ds []outbox.Delivery) ([]outbox.BatchResult, error) {
+				_, err := first.Send(ctx, ds[0])
+				if err == nil {
+					_, err = second.Send(ctx, ds[0])
+				}
+				return make([]outbox.BatchResult, 1), err
+			})
+		require.NoError(t, err)
+		runAndStop(r, outbox.TopicConfig{Transport: both}, time.Second, 27*time.Second)
+		require.Equal(t, backlog, r.Count("status = 'sent'"))
+		require.ElementsMatch(t, recipients, h.recipients())
+	})
+}
