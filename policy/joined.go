@@ -1,6 +1,9 @@
 package policy
 
-import "slices"
+import (
+	"net"
+	"slices"
+)
 
 // unknownInBranch reports whether err joins several errors, of which one has an unknown outcome.
 // Each is judged by itself, because a refusal by one provider says nothing about another. If
@@ -28,7 +31,7 @@ func (t *errorTree) unknown(err error, c cause, judge bool) bool {
 		c.look(err)
 		// A match by an As method decides nothing, because some lists of errors are chains whose
 		// links each stand for one error.
-		return isFailure(err) || c.dial
+		return isFailure(err) || c.dial || fromClose(err)
 	})
 	switch {
 	case f.OutcomeUnknown:
@@ -44,6 +47,13 @@ func (t *errorTree) unknown(err error, c cause, judge bool) bool {
 	default:
 		return judge && !said && c.unanswered
 	}
+}
+
+// fromClose reports whether err comes from closing a connection. Deferred calls often join such an
+// error to the result, and it says nothing about the request.
+func fromClose(err error) bool {
+	e, ok := err.(*net.OpError)
+	return ok && e.Op == "close"
 }
 
 func isFailure(err error) bool {

@@ -79,6 +79,12 @@ func TestJoinedKnownOutcomesAreRetried(t *testing.T) {
 	}
 }
 
+func TestAFailedCloseLeavesAnOutcomeKnown(t *testing.T) {
+	closed := &net.OpError{Op: "close", Err: net.ErrClosed}
+	require.False(t, policy.FailureOf(errors.Join(outage, closed)).OutcomeUnknown)
+	require.True(t, policy.FailureOf(errors.Join(closed, outage, responseLost)).OutcomeUnknown)
+}
+
 // net/smtp returns a bare io.EOF if the server hangs up.
 func TestAnEOFBesideANetworkErrorIsALostResponse(t *testing.T) {
 	require.True(t, policy.FailureOf(errors.Join(outage, io.EOF)).OutcomeUnknown)

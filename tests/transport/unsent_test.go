@@ -51,6 +51,7 @@ func TestATimeoutBesideAFailureBeforeTheRequestIsNoLostResponse(t *testing.T) {
 			Type: "welcome", Recipient: recipient, MessageID: "1", ProviderKey: "1", Payload: []byte("{}"),
 		})
 		require.ErrorIs(t, err, slow, recipient)
+		require.EqualError(t, err, slow.Error())
 		outcome := policy.SettleAtMostOnce(err, 1, 8, policy.Backoff{}, 0)
 		require.Equal(t, policy.StatusPending, outcome.Status, recipient)
 		require.EqualValues(t, "lookup", outcome.Category, recipient)
