@@ -3,6 +3,7 @@ package email_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"syscall"
 	"testing"
@@ -111,4 +112,12 @@ func TestFallbackWaitsForABriefLimit(t *testing.T) {
 		id, _ := email.Fallback(first, second).Send(t.Context(), email.Email{})
 		require.Equal(t, want, id)
 	}
+}
+
+func TestPrintingAFallbackRevealsNoSecret(t *testing.T) {
+	own := struct {
+		email.Sender
+		key string
+	}{key: "secret-0815"}
+	require.NotContains(t, fmt.Sprintf("%+v", email.Fallback(own, own)), own.key)
 }

@@ -67,8 +67,8 @@ func refusal(status int, code, text string, a mailapi.Addresses) *policy.Failure
 	}
 }
 
-// refusesEmptyFile reports whether a file of zero bytes has caused the failure f. Postmark does not
-// document its wording for that, so any invalid request counts unless it blames an address.
+// refusesEmptyFile reports whether a file of zero bytes has caused the failure f. The wording of
+// that response may change, so any invalid request counts unless it blames an address.
 func refusesEmptyFile(f *policy.Failure, body []byte, files []email.File) bool {
 	empty := func(file email.File) bool { return len(file.Content) == 0 }
 	if f.Code != codeInvalid || f.Category != policy.CategoryCredentials ||
