@@ -96,7 +96,9 @@ func (s *shop) deliverWith(render email.Render) {
 	})
 	require.NoError(s, err)
 	s.processor, err = outbox.NewProcessor(s.db, outbox.ProcessorConfig{
-		Topics: map[string]outbox.TopicConfig{Topic: {Transport: mailer, Before: Before(s.db)}},
+		Topics: map[string]outbox.TopicConfig{
+			Topic: {Transport: mailer, Before: Before(s.db), Backoff: Backoff},
+		},
 	})
 	require.NoError(s, err)
 }
@@ -207,6 +209,17 @@ func TestWhatKeepsAResetFromBeingSent(t *testing.T) {
 			require.Empty(s, s.seen)
 		})
 	}
+}
+
+func TestAFailedResetIsRetriedQuickly(t *testing.T) {
+	eachRecipe(t, func(s *shop) {
+		s.resetFor(ana)
+		s.respond = fail
+		s.deliver()
+		s.respond = accept
+		outboxtest.Elapse(s, s.primary, 20*time.Second) // less than the default delay
+		require.Equal(s, 1, s.processor.ProcessAll(s.Context()).Sent)
+	})
 }
 
 func TestAResetExpiresWithItsToken(t *testing.T) {
