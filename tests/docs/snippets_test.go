@@ -113,7 +113,7 @@ func isRunAsProgram(t *testing.T, dir string) bool {
 	}
 	tests, err := filepath.Glob("../examples/*_test.go")
 	require.NoError(t, err)
-	build := regexp.MustCompile(`(\.build\("[^"]+", |buildExample\()"` + regexp.QuoteMeta(name) + `"`)
+	build := regexp.MustCompile(`(\.build\("[^"]+", |buildExample\(|\.buildCopy\()"` + regexp.QuoteMeta(name) + `"`)
 	return slices.ContainsFunc(tests, func(test string) bool { return build.MatchString(read(t, test)) })
 }
 
