@@ -32,18 +32,23 @@ func brief(err error) bool {
 		f.RetryAfter <= 10*time.Second
 }
 
-// affectsOthers reports whether the next email, of whatever tenant, may well fail with err too.
-func affectsOthers(err error) bool {
+// mayBeSent reports whether a sender may have accepted an email that has failed with err.
+func mayBeSent(err error) bool {
+	if err == nil {
+		return false
+	}
+	_, said := policy.AsFailure(err)
+	return policy.FailureOf(err).OutcomeUnknown || !said && !providerFailed(err)
+}
+
+// suggestsOutage reports whether err ties its email to the sender, and may well tie the next one
+// too, whatever its tenant.
+func suggestsOutage(err error) bool {
 	if policy.Classify(err) != policy.Transient {
 		return false
 	}
 	f := policy.FailureOf(err)
-	return f.Scope == policy.ScopeTopic && !f.RetryAlone && !f.Unattempted
-}
-
-// suggestsOutage reports whether err ties its email to the sender, and may well tie the next too.
-func suggestsOutage(err error) bool {
-	return affectsOthers(err) && policy.FailureOf(err).OutcomeUnknown
+	return f.OutcomeUnknown && f.Scope == policy.ScopeTopic && !f.RetryAlone && !f.Unattempted
 }
 
 // refused reports whether a sender has rejected an email that another one may still send.
@@ -91,27 +96,26 @@ func isolate(ctx context.Context, err error) error {
 		f.RetryAfter, f.Unattempted = answer.Wait, true
 	}
 	f.RetryAlone = true
-	if timedOut(ctx) {
-		// The processor would replace an error that wraps the context's, and so lose RetryAlone.
-		return &isolated{text: err, failure: f}
-	}
-	return &isolated{text: err, failure: f, cause: err}
+	return &isolated{error: err, failure: f, timedOut: timedOut(ctx)}
 }
 
-// isolated overrides the Failure of a sender's error. The application's ErrorText and wrappers
-// still find the text and the types of that error.
+// isolated overrides the Failure of a sender's error, and keeps its text and its types.
 type isolated struct {
-	failure     policy.Failure
-	text, cause error
+	error
+	failure  policy.Failure
+	timedOut bool
 }
 
-// Error returns the text of the sender's error.
-func (i *isolated) Error() string { return i.text.Error() }
+// Unwrap returns the sender's error. After a timeout it returns nil, because the processor would
+// replace an error that wraps the context's, and so lose RetryAlone.
+func (i *isolated) Unwrap() error {
+	if i.timedOut {
+		return nil
+	}
+	return i.error
+}
 
-// Unwrap returns the sender's error, or nil after a timeout.
-func (i *isolated) Unwrap() error { return i.cause }
-
-// As provides the Failure, as a pointer or as a value.
+// As provides the Failure, as a pointer or as a value, and the errors that Unwrap hides.
 func (i *isolated) As(target any) bool {
 	switch target := target.(type) {
 	case **policy.Failure:
@@ -119,7 +123,7 @@ func (i *isolated) As(target any) bool {
 	case *policy.Failure:
 		*target = i.failure
 	default:
-		return false
+		return i.timedOut && errors.As(i.error, target)
 	}
 	return true
 }

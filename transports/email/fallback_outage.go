@@ -5,11 +5,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorm-outbox/outbox/policy"
 )
 
 const (
-	outageAfter = 3    // the new emails in a row whose unknown outcomes start a takeover
-	maxTied     = 1000 // the most IDs of such emails that are kept
+	outageAfter = 3           // the new emails in a row whose unknown outcomes start a takeover
+	maxDoubtful = 1000        // limits outage.doubtful
+	maxStall    = time.Minute // how long the second sender may put off every email
 
 	// A failed retry shows that the outage continues, and so spares a new email the probe. It does
 	// not do so forever, because that email may fail for a reason of its own.
@@ -23,11 +26,21 @@ type outage struct {
 	calls atomic.Int64 // numbers the calls of the first sender as they begin
 
 	mu       sync.Mutex
-	accepted int64     // the highest number of a successful call
-	tied     []string  // the MessageIDs of the new emails whose outcome has been unknown since then
-	cause    error     // the last failure with an unknown outcome
-	tried    time.Time // when that occurred, or a probe began
-	probed   time.Time // likewise, but only for new emails
+	accepted int64    // the highest number of a successful call
+	doubtful []string // the MessageIDs of the latest failed emails that the first may have accepted
+	takeover
+}
+
+// takeover is the state that a success of the first sender, or a failure of the second, resets.
+type takeover struct {
+	unknown int       // the new emails in a row with an unknown outcome at the first
+	cause   error     // the last failure with an unknown outcome
+	tried   time.Time // when that occurred, or a probe began
+	probed  time.Time // likewise, but only for new emails
+
+	works   bool            // the second has accepted an email
+	stalled time.Time       // since when it has put off emails without accepting one, or zero
+	exempt  map[string]bool // the tenants for which it has failed
 }
 
 // reasonToSkip returns the failure for which e should skip the first sender. It returns nil if e
@@ -35,7 +48,7 @@ type outage struct {
 func (o *outage) reasonToSkip(e Email) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.tied) < outageAfter || !o.isNew(e) {
+	if o.unknown < outageAfter || o.exempt[e.TenantID] || !o.isNew(e) {
 		return nil
 	}
 	now := time.Now()
@@ -50,47 +63,60 @@ func (o *outage) reasonToSkip(e Email) error {
 // show that. It stays zero after a plain error, which may be a lost response, and while a wrapper
 // repeats its call within one attempt. The caller must hold mu.
 func (o *outage) isNew(e Email) bool {
-	repeated := e.MessageID != "" && slices.Contains(o.tied, e.MessageID)
-	return e.Attempt <= 1 && e.UnknownSince.IsZero() && !repeated
+	return e.Attempt <= 1 && e.UnknownSince.IsZero() && !slices.Contains(o.doubtful, e.MessageID)
 }
 
-// active reports whether the second sender has taken over.
-func (o *outage) active() bool {
+// bridged reports whether the second sender has taken over, and has shown that it works.
+func (o *outage) bridged() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.tied) >= outageAfter
+	return o.works
 }
 
-// noteAccepted records a successful call of the first sender.
-func (o *outage) noteAccepted(call int64) {
+// noteFirst records the result of a call of the first sender, which a stop may have canceled.
+func (o *outage) noteFirst(call int64, e Email, err error, canceled bool) {
+	doubtful, counts := mayBeSent(err), !canceled && suggestsOutage(err)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.accepted = max(o.accepted, call)
-	o.tied, o.cause = nil, nil
-}
-
-// noteUnknown records a call of the first sender whose outcome is unknown.
-func (o *outage) noteUnknown(call int64, e Email, err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	switch {
+	case err == nil:
+		o.accepted = max(o.accepted, call)
+		o.takeover = takeover{}
 	// A few hanging requests among many good ones all end last, but did not fail in a row.
-	if call < o.accepted {
-		return
+	case counts && call > o.accepted:
+		o.cause, o.tried = err, time.Now()
+		if o.isNew(e) { // one bad email is no outage, however often it is retried
+			o.unknown++
+			o.probed = o.tried
+		}
 	}
-	o.cause, o.tried = err, time.Now()
-	if !o.isNew(e) { // one bad email is no outage, however often it is retried
-		return
+	if doubtful && e.MessageID != "" && !slices.Contains(o.doubtful, e.MessageID) {
+		if len(o.doubtful) == maxDoubtful {
+			o.doubtful = o.doubtful[1:]
+		}
+		o.doubtful = append(o.doubtful, e.MessageID)
 	}
-	if len(o.tied) == maxTied {
-		o.tied = o.tied[1:]
-	}
-	o.tied = append(o.tied, e.MessageID)
-	o.probed = o.tried
 }
 
-// end makes new emails try the first sender again.
-func (o *outage) end() {
+// noteSecond records the result of a call of the second sender.
+func (o *outage) noteSecond(e Email, err error) {
+	f, class := policy.FailureOf(err), policy.Classify(err)
+	putOff := f.Unattempted || brief(err) // the email uses no attempt, so it stays new
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.tied, o.cause = nil, nil
+	switch {
+	case o.unknown < outageAfter, class == policy.Permanent, f.RetryAlone:
+	case class == policy.OK:
+		o.works, o.stalled = true, time.Time{}
+	case putOff && o.stalled.IsZero():
+		o.stalled = time.Now()
+	case putOff && time.Since(o.stalled) < maxStall:
+	case f.Scope == policy.ScopeTenant:
+		if o.exempt == nil {
+			o.exempt = map[string]bool{}
+		}
+		o.exempt[e.TenantID] = true
+	default:
+		o.takeover = takeover{}
+	}
 }

@@ -125,6 +125,9 @@ func TestTheSecondTakesOverAfterThreeUnknownOutcomes(t *testing.T) {
 			outcome := policy.Settle(err, 2, 2, policy.Backoff{}, 0)
 			require.Equal(t, policy.StatusFailed, outcome.Status, "it uses its attempts")
 			require.True(t, outcome.Unknown)
+			if failure == errHangs {
+				require.ErrorAs(t, err, new(net.Error), "the context's error")
+			}
 		})
 	}
 }
@@ -135,7 +138,19 @@ func TestWhatTheFirstMayHaveAcceptedDoesNotSkipIt(t *testing.T) {
 		p.a = errors.New("http2: client connection lost")
 		require.Equal(t, "a", p.route(e))
 		p.startTakeover(t)
-		e.Attempt++
+		require.Equal(t, "a", p.route(e))
+	})
+	withProviders(t, "after a plain error in another process", func(t *testing.T, p *providers) {
+		p.startTakeover(t)
+		require.Equal(t, "a", p.route(email.Email{MessageID: uuid.NewString(), Attempt: 2}))
+	})
+	withProviders(t, "redriven in a later outage", func(t *testing.T, p *providers) {
+		e := newEmail()
+		p.a = http503
+		require.Equal(t, "a", p.route(e))
+		p.a = nil
+		require.Equal(t, "a", p.routes(1))
+		p.startTakeover(t)
 		require.Equal(t, "a", p.route(e))
 	})
 	withProviders(t, "behind a wrapper that repeats its call", func(t *testing.T, p *providers) {
@@ -249,7 +264,6 @@ func TestTheSecondFailsDuringATakeover(t *testing.T) {
 
 		"throttled":   {throttled, "b", "b"},
 		"greylisted":  {policy.Failure{RetryAlone: true}, "b", "b"},
-		"one tenant":  {policy.Failure{Category: policy.CategoryCredentials, Scope: policy.ScopeTenant}, "ba", "b"},
 		"rejected":    {noMailbox, "ba", "b"},
 		"too large":   {oversized, "ba", "b"},
 		"suppressed":  {optedOut, "b", "b"},
@@ -269,6 +283,31 @@ func TestTheSecondFailsDuringATakeover(t *testing.T) {
 			require.Equal(t, c.next, p.routes(1))
 		})
 	}
+}
+
+func TestASecondThatDoesNotHelpKeepsNoEmailFromTheFirst(t *testing.T) {
+	withProviders(t, "for one tenant", func(t *testing.T, p *providers) {
+		p.startTakeover(t)
+		p.b = policy.Failure{Category: policy.CategoryNetwork, OutcomeUnknown: true, Scope: policy.ScopeTenant}
+		require.Equal(t, "b", p.route(email.Email{TenantID: "acme"}))
+		require.Equal(t, "a", p.route(email.Email{TenantID: "acme"}))
+		require.Equal(t, "b", p.route(email.Email{TenantID: "bolt"}))
+	})
+	for name, putOff := range map[string]error{"throttled": throttled, "busy": policy.Failure{Unattempted: true}} {
+		withProviders(t, name, func(t *testing.T, p *providers) {
+			p.startTakeover(t)
+			for _, p.b = range []error{putOff, putOff, nil, putOff, putOff, putOff} {
+				require.Equal(t, "b", p.routes(1))
+				time.Sleep(30 * time.Second)
+			}
+			require.Equal(t, "a", p.routes(1))
+		})
+	}
+	withProviders(t, "untried", func(t *testing.T, p *providers) {
+		p.a = http503
+		require.Equal(t, "a a a", p.routes(3))
+		require.Equal(t, http503, p.attempt(tiedEmail()), "the breaker still spares its attempts")
+	})
 	withProviders(t, "panic", func(t *testing.T, p *providers) {
 		p.startTakeover(t)
 		p.b = errPanics
