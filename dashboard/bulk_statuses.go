@@ -1,0 +1,31 @@
+package dashboard
+
+import (
+	"net/url"
+	"slices"
+
+	"github.com/gorm-outbox/outbox"
+)
+
+// refusedStatuses are the statuses that an action does not accept in its filter. It has the actions
+// that a list of several statuses can offer.
+var refusedStatuses = map[Verb][]outbox.Status{
+	Redrive: {
+		outbox.StatusProcessing, outbox.StatusSent, outbox.StatusCancelled, outbox.StatusExpired,
+	},
+	Cancel: {
+		outbox.StatusProcessing, outbox.StatusSent, outbox.StatusCancelled, outbox.StatusExpired,
+	},
+	Purge: {outbox.StatusPending, outbox.StatusProcessing},
+}
+
+// dropRefusedStatuses narrows the query of a list to the statuses that an action accepts. If there
+// are none, it changes nothing, because a query without statuses would select other messages.
+func dropRefusedStatuses(verb Verb, q url.Values) {
+	accepted := slices.DeleteFunc(filterQuery(q)["status"], func(status string) bool {
+		return slices.Contains(refusedStatuses[verb], outbox.Status(status))
+	})
+	if len(accepted) > 0 {
+		q["status"] = accepted
+	}
+}
