@@ -101,3 +101,11 @@ func TestThePagesSayThatTheyMissTheReportsOfReminders(t *testing.T) {
 	fleet, _, _ := openFleet(t, everything)
 	require.Contains(t, pageText(get(t, fleet, "/")), note)
 }
+
+func TestAPurgeOfRecentMessagesLeadsBackToThem(t *testing.T) {
+	h, db := open(t, Options{})
+	reject(t, db, 2)
+	purge := linkTo(t, h, "/messages?ended_from="+iso(time.Now().Add(-day)), "Purge all…")
+	require.Len(t, getJSON(t, h, linkTo(t, h, purge, "Show the messages"))["records"], 2)
+	require.Contains(t, linkTo(t, h, "/purge?topic=email", "Show the messages"), "ended_to=")
+}
