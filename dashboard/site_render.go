@@ -50,13 +50,17 @@ type layout struct {
 // URL returns the relative URL of a path of the dashboard. The pairs are names and values of its
 // query; those with an empty value are omitted.
 func (l layout) URL(path string, pairs ...string) string {
+	return l.With(path, queryOfPairs(pairs))
+}
+
+func queryOfPairs(pairs []string) url.Values {
 	q := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if pairs[i+1] != "" {
 			q.Add(pairs[i], pairs[i+1])
 		}
 	}
-	return l.With(path, q)
+	return q
 }
 
 // With returns the relative URL of a path of the dashboard with a query.

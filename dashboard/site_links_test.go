@@ -1,0 +1,60 @@
+package dashboard
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/stretchr/testify/require"
+)
+
+func confinedToAcme(_ *http.Request, a Action) error {
+	if a.TenantID != "acme" {
+		return errors.New("not your tenant")
+	}
+	return nil
+}
+
+func confinedToEmail(_ *http.Request, a Action) error {
+	if a.Topic != "email" {
+		return errors.New("not your topic")
+	}
+	return nil
+}
+
+func TestLinksKeepOnlyTheFilterThatTheUserNeeds(t *testing.T) {
+	const list = "/messages?tenant=acme&topic=email&type=sale"
+	for query, authorize := range map[string]func(*http.Request, Action) error{
+		"": everything, "?tenant=acme": confinedToAcme, "?topic=email": confinedToEmail,
+		"?tenant=acme&topic=email": func(r *http.Request, a Action) error {
+			return errors.Join(confinedToAcme(r, a), confinedToEmail(r, a))
+		},
+	} {
+		h, db := open(t, Options{Authorize: authorize})
+		enqueue(t, db, 1, sale)
+		result := postForm(t, h, "/cancel", hiddenFields(get(t, h, cancelSale+"&tenant=acme")))
+		require.Equal(t, 1, withStatus(t, db, outbox.StatusCancelled))
+		for _, path := range []string{list, "/messages/1", result} {
+			require.True(t, strings.HasSuffix(linkTo(t, h, path, "Failures"), "/failures"+query), path)
+			page := get(t, h, path)
+			require.Equal(t, query == "", strings.Contains(pageText(page), "Workers"), path)
+			for n := range page.Descendants() {
+				if link := attribute(n, "href"); n.Data == "a" && link != "#main" {
+					get(t, h, resolve(t, path, link))
+				}
+			}
+		}
+		require.Equal(t, "/messages"+query, linkTo(t, h, list, "Clear all"))
+		require.Contains(t, pageText(get(t, h, list)), "Tenant acme")
+	}
+}
+
+func TestARefusalDoesNotLinkToTheTenantOfAMessage(t *testing.T) {
+	h, db := open(t, Options{Authorize: confinedToAcme})
+	enqueue(t, db, 1, outbox.Message{Topic: "email", TenantID: "globex"})
+	w := request(h, http.MethodGet, "/messages/1", nil)
+	require.Equal(t, http.StatusForbidden, w.Code)
+	require.NotContains(t, w.Body.String(), "globex")
+}
