@@ -209,3 +209,58 @@ func TestBlockingMessagesAreNotSaidToBeSent(t *testing.T) {
 	}
 	require.Contains(t, op.Result(), "changed in the meantime")
 }
+
+// pauseFirst follows "Pause first" on a confirmation, and returns the path to which it leads back.
+func pauseFirst(t *testing.T, h http.Handler, path string) string {
+	t.Helper()
+	link, err := url.Parse(linkTo(t, h, path, "Pause first…"))
+	require.NoError(t, err)
+	return postForm(t, h, "/pause", link.Query())
+}
+
+// resumeAll confirms every "Resume" of a page, and requires that this leaves nothing paused.
+func resumeAll(t *testing.T, h http.Handler, path string, dbs ...*gorm.DB) {
+	t.Helper()
+	buttons := 0
+	for n := range get(t, h, path).Descendants() {
+		if n.Data == "a" && pageText(n) == "Resume…" {
+			link := resolve(t, path, attribute(n, "href"))
+			action, _, _ := strings.Cut(link, "?")
+			postForm(t, h, action, hiddenFields(get(t, h, link)))
+			buttons++
+		}
+	}
+	require.Equal(t, len(dbs), buttons)
+	for _, db := range dbs {
+		held, err := outbox.Lanes(db)
+		require.NoError(t, err)
+		require.Empty(t, held)
+	}
+	require.NotContains(t, pageText(get(t, h, path)), "is paused")
+}
+
+func TestAPauseCanBeResumedIfNothingIsLeftToCancel(t *testing.T) {
+	for _, authorize := range []func(*http.Request, Action) error{everything, confinedToAcme} {
+		single, db := open(t, Options{Authorize: authorize})
+		fleet, eu, other := openFleet(t, authorize)
+		for h, dbs := range map[http.Handler][]*gorm.DB{single: {db}, fleet: {eu, other}} {
+			enqueue(t, dbs[0], 1, sale)
+			path := pauseFirst(t, h, cancelSale+"&tenant=acme")
+			require.NotContains(t, pageText(get(t, h, path)), "Resume…")
+			require.NoError(t, dbs[0].Exec("DELETE FROM outbox").Error)
+
+			text := pageText(get(t, h, path))
+			require.Contains(t, text, "There is nothing to do")
+			require.NotContains(t, text, "you can resume", "the filter may be wrong")
+			resumeAll(t, h, path, dbs...)
+		}
+	}
+}
+
+func TestATenantIsNotOfferedToResumeAWholeType(t *testing.T) {
+	h, db := open(t, Options{Authorize: confinedToAcme})
+	require.NoError(t, outbox.Pause(db, saleLane, outbox.PauseOptions{}))
+	text := pageText(get(t, h, cancelSale+"&tenant=acme"))
+	require.Contains(t, text, "is paused")
+	require.NotContains(t, text, "Resume…")
+}
