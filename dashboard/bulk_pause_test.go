@@ -264,3 +264,46 @@ func TestATenantIsNotOfferedToResumeAWholeType(t *testing.T) {
 	require.Contains(t, text, "is paused")
 	require.NotContains(t, text, "Resume…")
 }
+
+func TestAFleetOffersToResumeADatabaseThatHadNothingToCancel(t *testing.T) {
+	for _, authorize := range []func(*http.Request, Action) error{everything, confinedToAcme} {
+		withoutHurry(t, func(t *testing.T) {
+			f, eu, other := openFleet(t, authorize)
+			enqueue(t, eu, 2, sale)
+			path := pauseFirst(t, f, cancelSale+"&tenant=acme")
+			result := postForm(t, f, "/cancel", hiddenFields(get(t, f, path)))
+			require.Equal(t, 2, strings.Count(pageText(get(t, f, result)), "Resume…"))
+
+			enqueue(t, eu, 1, sale)
+			require.Contains(t, pageText(get(t, f, result)), "1 message is pending or in flight. Do not resume")
+			left := linkTo(t, f, result, "1 message is pending or in flight")
+			again := "/databases/EU" + linkTo(t, f, left, "Cancel all…")
+			require.Equal(t, "1", hiddenFields(get(t, f, again)).Get("count"))
+			time.Sleep(time.Hour) // stopping the job takes a while
+			resumeAll(t, f, result, eu, other)
+		})
+	}
+}
+
+func TestAFleetDoesNotOfferToResumeDuringACancellation(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		f, eu, _ := openFleet(t, everything)
+		require.NoError(t, outbox.Pause(eu, saleLane, outbox.PauseOptions{}))
+		const result = "/operations?cancel=topic%3Demail%26type%3Dsale"
+		require.Contains(t, pageText(get(t, f, result)), "Resume…")
+		_, err := outbox.BeginOperation(eu, outbox.Operation{Action: "cancel", Filter: outbox.Filter{Topic: "email"}})
+		require.NoError(t, err)
+		require.NotContains(t, pageText(get(t, f, result)), "Resume…")
+	})
+}
+
+func TestATenantDoesNotSeeWhatIsLeftOfAnothersCancellation(t *testing.T) {
+	f, eu, _ := openFleet(t, confinedToAcme)
+	require.NoError(t, outbox.Pause(eu, outbox.Lane{Topic: "email"}, outbox.PauseOptions{}))
+	for filter, shown := range map[string]bool{
+		"topic=email&tenant=acme": true, "topic=email&tenant=globex": false, "topic=email": false,
+	} {
+		text := pageText(get(t, f, "/messages?tenant=acme&cancel="+url.QueryEscape(filter)))
+		require.Equal(t, shown, strings.Contains(text, "pending or in flight"), filter)
+	}
+}
