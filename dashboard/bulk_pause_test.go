@@ -307,3 +307,28 @@ func TestATenantDoesNotSeeWhatIsLeftOfAnothersCancellation(t *testing.T) {
 		require.Equal(t, shown, strings.Contains(text, "pending or in flight"), filter)
 	}
 }
+
+func TestACancellationWarnsThatItTakesOlderScheduledMessages(t *testing.T) {
+	single, db := open(t, Options{})
+	fleet, eu, _ := openFleet(t, everything)
+	const warning = "set “Enqueued from” under “More filters”"
+	for h, db := range map[http.Handler]*gorm.DB{single: db, fleet: eu} {
+		enqueue(t, db, 3, outbox.Message{Topic: "email", Type: "sale", Delay: week})
+		backdate(t, db, day)
+		enqueue(t, db, 1, outbox.Message{Topic: "email", Type: "sale", IdempotencyKey: "k"})
+		deliver(t, db, "email", "w", errors.New("unavailable"))
+
+		text := pageText(get(t, h, cancelSale))
+		require.Contains(t, text, "Cancel 4 messages")
+		require.Contains(t, text, warning)
+		require.Regexp(t, "More filters .* Enqueued from", pageText(get(t, h, linkTo(t, h, cancelSale, "Back"))))
+		for _, filter := range []string{"&from=" + iso(time.Now().Add(-time.Hour)), "&key=k", "&category=unknown"} {
+			text := pageText(get(t, h, cancelSale+filter))
+			require.Contains(t, text, "Cancel 1 message")
+			require.NotContains(t, text, warning)
+		}
+	}
+	for _, path := range []string{"/cancel?id=1", "/redact?topic=email"} {
+		require.NotContains(t, pageText(get(t, single, path)), warning)
+	}
+}
