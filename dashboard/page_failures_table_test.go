@@ -58,7 +58,7 @@ func TestACauseHasOneRowWhateverItsTypesAndTimes(t *testing.T) {
 		require.Contains(t, pageText(withClass(page, "fates")[0]), "6 of them for globex")
 		require.Contains(t, visibleText(page), meaning("network"))
 		require.Contains(t, pageText(withClass(page, "counting")[0]), meaning("number"))
-		require.Contains(t, visibleText(page), "Messages from before the period have no “affected” bar.")
+		require.Contains(t, visibleText(page), "Messages that were enqueued earlier have no “affected” bar.")
 		require.NotRegexp(t, "shipped|acme|Dead or expired", visibleText(page), "these are folded")
 		require.Contains(t, pageText(get(t, h, linkTo(t, h, path, "Example"))), "503")
 		require.Len(t, getJSON(t, h, linkTo(t, h, path, "Retries"))["records"], 2)
