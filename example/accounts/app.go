@@ -28,17 +28,17 @@ type LoginCode struct {
 
 type app struct{ db *gorm.DB }
 
-// signUp creates a user. If the address is taken, the welcome is rolled back.
+// signUp creates a user, who commits together with the welcome.
 func (a *app) signUp(ctx context.Context, user *User) error {
 	welcome := email.Message{Subject: "Welcome", Text: "Hello " + user.Name} // or HTML
 	return a.db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+		if err := tx.Create(user).Error; err != nil {
+			return err
+		}
 		_, err := outbox.Enqueue(tx, outbox.Message{
 			Topic: "email", Type: "welcome", Recipient: user.Email, Payload: welcome,
 		})
-		if err != nil {
-			return err
-		}
-		return tx.Create(user).Error
+		return err
 	})
 }
 
@@ -52,15 +52,15 @@ func (a *app) requestLoginCode(ctx context.Context, address string) error {
 		code := LoginCode{
 			UserID: user.ID, Code: rand.Text(), ExpiresAt: time.Now().Add(10 * time.Minute),
 		}
-		if err := tx.Create(&code).Error; err != nil {
-			return err
-		}
 		message := email.Message{Subject: "Your login code", Text: code.Code}
 		_, err := outbox.Enqueue(tx, outbox.Message{
 			Topic: "email", Type: "login_code", Recipient: user.Email, Payload: message,
 			ExpiresAt: code.ExpiresAt,
 		})
-		return err
+		if err != nil {
+			return err
+		}
+		return tx.Create(&code).Error // if this fails, the email is rolled back
 	})
 }
 

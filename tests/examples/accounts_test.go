@@ -100,11 +100,16 @@ func TestAnExistingApplicationSurvivesARollbackAnOutageAndARestart(t *testing.T)
 		return rig.Scalar[int](t, db, "SELECT count(*) FROM outbox WHERE "+where)
 	}
 
-	// The second sign-up fails after it has enqueued its email.
 	a.post("/signup", "ada", http.StatusAccepted)
 	a.post("/signup", "ada", http.StatusConflict)
 	require.Equal(t, 1, count("type = 'welcome'"))
 	rig.Await(t, "the welcome is sent", func() bool { return count("status = 'sent'") == 1 })
+
+	// This request fails after it has enqueued its email.
+	rig.Exec(t, db, "CREATE TRIGGER refuse BEFORE INSERT ON login_codes BEGIN SELECT raise(ABORT, 'no'); END")
+	a.post("/login-code", "ada", http.StatusInternalServerError)
+	require.Zero(t, count("type = 'login_code'"))
+	rig.Exec(t, db, "DROP TRIGGER refuse")
 
 	// Requests succeed during an outage, and their emails outlive the process.
 	a.network.Refuse(true)
