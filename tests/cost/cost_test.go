@@ -72,6 +72,7 @@ var layouts = []layout{
 	{"functions", outbox.Plugin{}, (*database).fill, functions},
 	{"pages", outbox.Plugin{}, nil, pages},
 	{"with an Instrument", outbox.Plugin{Instrument: counter{}}, nil, countedReports},
+	{"reports", outbox.Plugin{}, nil, latestReports},
 	{"keeping sent records", outbox.Plugin{}, nil, singleOutcome},
 	{"with DeleteSent", outbox.Plugin{DeleteSent: true}, nil, singleOutcome},
 	{"with the index of message IDs", outbox.Plugin{}, addMessageIndex, byMessageID},

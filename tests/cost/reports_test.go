@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"gorm.io/gorm"
 )
 
@@ -28,3 +29,15 @@ var countedReports = []entry{
 		return yes(counted == r.ID, err)
 	})},
 }
+
+// latestReports has the call behind "outbox stats --check --reports" and the overview. Neither
+// database reaches its limit of 100,000 records.
+var latestReports = []entry{
+	{"health.Undelivered", upTo(onePass), func(w *world) error {
+		_, _, err := health.Undelivered(w.db, outbox.Plugin{})
+		return err
+	}},
+}
+
+// onePass is how many more records the large database has.
+const onePass = (factor - 1) * table
