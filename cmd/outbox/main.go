@@ -145,6 +145,8 @@ func exitCode(err error) int {
 	switch {
 	case errors.Is(err, outbox.ErrInvalid), errors.As(err, new(usageError)):
 		return exitUsage
+	case errors.As(err, new(uncheckedError)):
+		return exitFailed
 	case errors.As(err, new(nothingError)):
 		return exitNothing
 	case errors.As(err, new(remainsError)), leftRecords(err):

@@ -1,10 +1,14 @@
 package main
 
 import (
+	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/gorm-outbox/outbox"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
 )
 
 func TestStatsShowFailureReportsWithoutFailingTheCheck(t *testing.T) {
@@ -18,4 +22,68 @@ func TestStatsShowFailureReportsWithoutFailingTheCheck(t *testing.T) {
 		}
 		require.Empty(r, r.ok("stats", "--check"))
 	})
+}
+
+// loseReminders adds five old messages that were just sent, and then reported as failed.
+func (r *rig) loseReminders() {
+	ids := r.enqueue(mails(5)...)
+	r.change(values{"status": "sent", "sent_at": gorm.Expr("created_at"), "report_status": "failed"}, ids...)
+	r.change(values{"created_at": longAgo}, ids...)
+}
+
+// hideReports makes the query for reports fail, but no other query of the check.
+func (r *rig) hideReports() {
+	table := clause.Table{Name: r.plugin.Table}
+	require.NoError(r, r.db.Exec("ALTER TABLE ? RENAME COLUMN report_code TO hidden", table).Error)
+}
+
+func TestTheCheckOfReportsFindsATopicThatDeliversNothing(t *testing.T) {
+	each(t, func(r *rig) {
+		require.JSONEq(r, "[]", r.ok("stats", "--check", "--reports", "--json"))
+		r.loseReminders()
+
+		problem := r.exits(exitRemains, "stats", "--check", "--reports").stdout
+		require.Contains(r, problem, "email: most messages sent in the last 15 minutes")
+		advice := strings.Fields(strings.Split(problem, `"`)[1])
+		require.Contains(r, r.exits(exitOK, advice[1:]...).stderr, "reported as failed")
+		got := r.exits(exitRemains, "stats", "--check", "--reports", "--topic", "email", "--json")
+		require.Len(r, decode[[]string](r.T, got.stdout), 1)
+
+		require.Empty(r, r.ok("stats", "--check"))
+		require.Empty(r, r.ok("stats", "--check", "--reports", "--topic", "sms"))
+		require.NoError(r, r.plugin.Pause(r.db, outbox.Lane{Topic: "email"}, outbox.PauseOptions{}))
+		require.Empty(r, r.ok("stats", "--check", "--reports"))
+	})
+}
+
+func TestReportsNeedTheCheck(t *testing.T) {
+	got := invoke(t.Context(), "", "stats", "--reports")
+	require.Equal(t, exitUsage, got.code)
+	require.Contains(t, got.stderr, "--reports needs --check")
+}
+
+func TestACheckThatCannotReadTheReportsFails(t *testing.T) {
+	each(t, func(r *rig) {
+		r.hideReports()
+		require.Empty(r, r.ok("stats", "--check"))
+		got := r.exits(exitFailed, "stats", "--check", "--reports", "--json")
+		require.Empty(r, got.stdout)
+		require.Regexp(r, "count delivery reports: .*report_code", got.stderr)
+	})
+}
+
+func TestAProblemDoesNotHideADatabaseWithUnreadReports(t *testing.T) {
+	r := newRig(t, "sqlite:"+filepath.Join(t.TempDir(), "a.db"), outbox.Plugin{})
+	r.loseReminders()
+	r.change(values{"due_at": longAgo}, r.enqueue(outbox.Message{Topic: "late"})...)
+	other := "sqlite:" + filepath.Join(t.TempDir(), "b.db")
+	check := []string{"stats", "--check", "--dsn", r.dsn, "--dsn", other}
+
+	r.exits(exitRemains, check...)
+	got := r.exits(exitFailed, append(check, "--reports")...)
+	require.Contains(t, got.stdout, "email: most messages")
+	require.Contains(t, got.stderr, "b.db")
+
+	r.ok("migrate", "--dsn", other)
+	r.exits(exitRemains, append(check, "--reports")...)
 }
