@@ -86,7 +86,7 @@ func TestTheDueCountDoesNotLinkToScheduledMessages(t *testing.T) {
 	require.Len(t, getJSON(t, h, linkTo(t, h, path, "Due and scheduled"))["records"], 5)
 }
 
-func TestThePagesSayThatTheyMissTheReportsOfReminders(t *testing.T) {
+func TestThePagesSayThatTheHourlyFiguresMissReminders(t *testing.T) {
 	h, db := open(t, Options{})
 	enqueue(t, db, 6, outbox.Message{Topic: "sms", Delay: 2 * day})
 	backdate(t, db, 3*day)
@@ -95,7 +95,8 @@ func TestThePagesSayThatTheyMissTheReportsOfReminders(t *testing.T) {
 	const note = "counted only for messages enqueued in the last hour"
 	for _, path := range []string{"/", "/topic?topic=sms"} {
 		shown := pageText(get(t, h, path))
-		require.NotContains(t, shown, "reported as failed")
+		require.NotContains(t, shown, "reported as failed in the last hour")
+		require.Contains(t, shown, "Not delivered")
 		require.Contains(t, shown, note)
 	}
 	fleet, _, _ := openFleet(t, everything)

@@ -35,7 +35,7 @@ func (h *Handler) topicPage(r *http.Request) (view, error) {
 	if err := h.authorize(r, Action{Verb: View, Topic: name}); err != nil {
 		return view{}, err
 	}
-	now, err := h.stats(r.Context())
+	now, err := h.statsWithReports(r.Context())
 	if err != nil {
 		return view{}, err
 	}

@@ -316,7 +316,7 @@ func TestManyBouncesNeedAttention(t *testing.T) {
 		for _, c := range []struct {
 			bounced, sent int
 			attention     bool
-		}{{5, 100, true}, {4, 100, false}, {50, 99, false}, {5, 101, false}} {
+		}{{5, 100, true}, {4, 100, false}, {49, 99, false}, {5, 101, false}} {
 			h, db := open(t, Options{})
 			enqueue(t, db, 4, outbox.Message{Topic: "email", TenantID: "initech"})
 			enqueue(t, db, c.sent-4, outbox.Message{Topic: "email", TenantID: "acme"})

@@ -25,6 +25,10 @@ var (
 
 	// The statistics count up to 10,000 records of each state, and 10,000 old ones once an hour.
 	statistics = upTo((factor-1)*(backlog+2*dead) + 10_000)
+
+	// The overview and a topic's page also read the reports of the newest 100,000 records.
+	overview  = upTo(statistics.rows + onePass)
+	topicPage = upTo(capped(table).rows + onePass)
 )
 
 var pages = []entry{
@@ -35,15 +39,15 @@ var pages = []entry{
 	{"dashboard.Handler.Run", statistics, func(w *world) error {
 		return w.runFor(time.Second, w.dashboard().Run)
 	}},
-	{"/{$}", statistics, get("/")},
-	{"/{$}: of a fleet", statistics, func(w *world) error {
+	{"/{$}", overview, get("/")},
+	{"/{$}: of a fleet", overview, func(w *world) error {
 		fleet, err := dashboard.NewFleet(map[string]*gorm.DB{"EU": w.db}, everything)
 		require.NoError(w.t, err)
 		return ok(request(fleet, http.MethodGet, "/", ""))
 	}},
 	{"/lanes", statistics, get("/lanes")},
-	{"/topic", capped(table), get("/topic?topic=email")},
-	{"/topic: a week", capped(table), get("/topic?topic=email&last=week")},
+	{"/topic", topicPage, get("/topic?topic=email")},
+	{"/topic: a week", topicPage, get("/topic?topic=email&last=week")},
 	{"/failures: of a period", inTime, get("/failures?code=550&ended_from=" + daysAgo(3) + "&ended_to=" + daysAgo(2))},
 	{"/failures: of the last hour", inTime, get("/failures?last=hour")},
 	{"/failures", capped(dead), get("/failures")},
