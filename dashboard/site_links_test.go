@@ -58,3 +58,14 @@ func TestARefusalDoesNotLinkToTheTenantOfAMessage(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, w.Code)
 	require.NotContains(t, w.Body.String(), "globex")
 }
+
+func TestTheLinksOfAPageAskAuthorizeOnceForEachAction(t *testing.T) {
+	asked := map[Action]int{}
+	h, db := open(t, Options{Authorize: func(_ *http.Request, a Action) error {
+		asked[a]++
+		return nil
+	}})
+	enqueue(t, db, 1, sale)
+	get(t, h, "/messages?topic=email")
+	require.Equal(t, 1, asked[Action{Verb: View}])
+}

@@ -45,6 +45,7 @@ type layout struct {
 	Root    string // relative URL of the overview: "./", "../", …
 	site    *site
 	request *http.Request
+	allowed map[Action]bool // the answers of Authorize, which may need a query for each
 }
 
 // URL returns the relative URL of a path of the dashboard. The pairs are names and values of its
@@ -102,7 +103,12 @@ func (l layout) Prose(text string) []piece {
 // May reports whether the user may perform an action, so that the page can offer it.
 func (l layout) May(verb Verb, topic, tenant string) bool {
 	action := Action{Verb: verb.right(), Topic: topic, TenantID: tenant}
-	return l.site.options.Authorize(l.request, action) == nil
+	allowed, asked := l.allowed[action]
+	if !asked {
+		allowed = l.site.options.Authorize(l.request, action) == nil
+		l.allowed[action] = allowed
+	}
+	return allowed
 }
 
 // Logs reports whether requests for private data are logged.
@@ -257,7 +263,7 @@ func (s *site) layout(r *http.Request, v view) layout {
 	if v.Section == "" {
 		v.Section, _, _ = strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	}
-	return layout{view: v, Root: root(r), site: s, request: r}
+	return layout{view: v, Root: root(r), site: s, request: r, allowed: map[Action]bool{}}
 }
 
 // root returns the relative URL of the overview, seen from the page of the request.
