@@ -35,7 +35,7 @@ func (h *Handler) topicPage(r *http.Request) (view, error) {
 	if err := h.authorize(r, Action{Verb: View, Topic: name}); err != nil {
 		return view{}, err
 	}
-	now, err := h.statsWithReports(r.Context())
+	now, err := h.stats(r.Context())
 	if err != nil {
 		return view{}, err
 	}
@@ -62,6 +62,9 @@ func (h *Handler) topicPage(r *http.Request) (view, error) {
 	page := view{Template: "topic", Title: "Topic " + name}
 	if name != "" {
 		page.Status, err = h.readHistory(r, &data)
+	}
+	if err == nil { // last, because the page can do without them
+		data.Topic.reports = h.readReports(r)
 	}
 	// Only the last hour is cheap enough to refresh.
 	page.Live, page.Data = data.Last == recent[0].Name, data

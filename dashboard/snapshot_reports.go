@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -21,16 +22,20 @@ type keptReports struct {
 	mu    sync.Mutex // held while they are read
 	last  latestReports
 	until time.Time // when they are read again
+	read  time.Time // when that last succeeded
 }
+
+// reportsOutdated is how long a result is shown while no newer one can be read.
+const reportsOutdated = 15 * time.Minute
 
 // statsWithReports is like stats, but also finds the topics whose latest messages did not arrive.
 // That reads more records than the statistics do, so only the pages that show the result call it.
-func (h *Handler) statsWithReports(ctx context.Context) (snapshot, error) {
-	now, err := h.stats(ctx)
+func (h *Handler) statsWithReports(r *http.Request) (snapshot, error) {
+	now, err := h.stats(r.Context())
 	if err != nil {
 		return now, err
 	}
-	now.reports = h.readReports(ctx)
+	now.reports = h.readReports(r)
 	now.topics = slices.Clone(now.topics) // other requests share the original
 	for _, name := range now.reports.undelivered {
 		now.addTopic(name)
@@ -40,22 +45,32 @@ func (h *Handler) statsWithReports(ctx context.Context) (snapshot, error) {
 
 // readReports queries the database at most once a minute, even if that fails. It leaves three
 // quarters of the request's remaining time to the page, and logs only the first error of a series.
-func (h *Handler) readReports(ctx context.Context) latestReports {
+func (h *Handler) readReports(r *http.Request) latestReports {
+	if !isForPerson(r) { // the JSON does not have the result
+		return latestReports{}
+	}
 	kept := &h.overview.reports
 	kept.mu.Lock()
 	defer kept.mu.Unlock()
 	if time.Now().Before(kept.until) {
 		return kept.last
 	}
-	deadline, _ := ctx.Deadline() // serve gives every request a deadline
+	deadline, _ := r.Context().Deadline() // serve gives every request a deadline
 	// Other viewers get the result too, so the query continues if this one leaves.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Until(deadline)/4)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), time.Until(deadline)/4)
 	defer cancel()
 	topics, since, err := health.Undelivered(h.db.WithContext(ctx), h.options.Plugin)
 	if err != nil && !kept.last.unread {
 		h.options.Logger.Warn("outbox: dashboard cannot read delivery reports", "error", err)
 	}
-	kept.last = latestReports{undelivered: topics, since: since, unread: err != nil}
+	switch {
+	case err == nil:
+		kept.last, kept.read = latestReports{undelivered: topics, since: since}, time.Now()
+	case time.Since(kept.read) < reportsOutdated: // one slow query must not turn the page green
+		kept.last.unread = true
+	default:
+		kept.last = latestReports{unread: true}
+	}
 	kept.until = time.Now().Add(time.Minute)
 	return kept.last
 }

@@ -96,7 +96,9 @@ func TestTheOverviewReadsReportsAtMostOnceAMinute(t *testing.T) {
 		beforeReports(t, h, func(context.Context) error { reads++; return nil })
 		loseReminders(t, db)
 		get(t, h, "/lanes")
-		require.Zero(t, reads, "this page does not show them")
+		getJSON(t, h, "/")
+		getJSON(t, h, "/topic?topic=sms")
+		require.Zero(t, reads, "these responses do not have them")
 
 		for range 12 {
 			time.Sleep(5 * time.Second)
@@ -130,7 +132,6 @@ func TestPagesSurviveReportsThatCannotBeRead(t *testing.T) {
 					return nil
 				})
 				const warning = "The latest delivery reports could not be read"
-				// The topic's page runs further queries after the snapshot.
 				for i, path := range []string{"/", "/topic?topic=sms"} {
 					get(t, h, path)
 					time.Sleep(5 * time.Second)
@@ -145,4 +146,17 @@ func TestPagesSurviveReportsThatCannotBeRead(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAFailedReadDoesNotTurnTheOverviewGreen(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{Logger: slog.New(slog.DiscardHandler)})
+		loseReminders(t, db)
+		require.Contains(t, pageText(get(t, h, "/")), "Not delivered")
+		beforeReports(t, h, func(context.Context) error { return errors.New("denied") })
+		time.Sleep(2 * time.Minute)
+		require.Contains(t, pageText(get(t, h, "/")), "Not delivered")
+		time.Sleep(15 * time.Minute)
+		require.Contains(t, pageText(get(t, h, "/")), "reports could not be read")
+	})
 }
