@@ -8,8 +8,14 @@ import (
 // Options.Authorize can confine a user to a tenant or a topic. Links must then keep that part of
 // the filter, and must not lead to the pages about all messages.
 
-// MayView reports whether the user may see the messages that a filter selects.
-func (l layout) MayView(q url.Values) bool { return l.May(View, q.Get("topic"), q.Get("tenant")) }
+// MayView reports whether to link to the messages that a filter selects. Authorize may need a
+// query, so its refusal means nothing once the request's time is up, and it is not asked for the
+// error pages that have no time limit. The linked page checks the permission itself.
+func (l layout) MayView(q url.Values) bool {
+	ctx := l.request.Context()
+	_, limited := ctx.Deadline()
+	return !limited || l.May(View, q.Get("topic"), q.Get("tenant")) || ctx.Err() != nil
+}
 
 // SeesAll reports whether the user may open the pages that cover all topics and tenants.
 func (l layout) SeesAll() bool { return l.MayView(nil) }

@@ -1,8 +1,10 @@
 package dashboard
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -68,4 +70,19 @@ func TestTheLinksOfAPageAskAuthorizeOnceForEachAction(t *testing.T) {
 	enqueue(t, db, 1, sale)
 	get(t, h, "/messages?topic=email")
 	require.Equal(t, 1, asked[Action{Verb: View}])
+}
+
+func TestTheNavigationStaysIfAuthorizeHasNoTime(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	h, _ := open(t, Options{Authorize: func(r *http.Request, _ Action) error {
+		defer cancel() // the time is up after the page's own check
+		return r.Context().Err()
+	}})
+	require.Equal(t, http.StatusNotFound, request(h, http.MethodGet, "/favicon.ico", nil).Code)
+	require.NoError(t, ctx.Err(), "Authorize was asked without a deadline")
+
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/messages", nil))
+	require.Contains(t, w.Body.String(), ">Workers</a>")
 }
