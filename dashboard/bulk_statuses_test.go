@@ -53,3 +53,14 @@ func TestAnActionThatAppliesToNoStatusOfItsFilterIsRefused(t *testing.T) {
 		require.Equal(t, http.StatusBadRequest, request(h, http.MethodGet, path, nil).Code, path)
 	}
 }
+
+// A Fleet offers its actions even for an empty list. A wrong time zone can put the start ahead.
+func TestAPeriodThatStartsInTheFutureHasNothingToDo(t *testing.T) {
+	fleet, eu, _ := openFleet(t, everything)
+	enqueue(t, eu, 1, sale)
+	for _, action := range []string{
+		"/cancel?status=pending&from=", "/redrive?status=pending&from=", "/redrive?status=failed&ended_from=",
+	} {
+		require.Contains(t, pageText(get(t, fleet, action+"2999-01-01T00:00:00Z")), "There is nothing to do")
+	}
+}
