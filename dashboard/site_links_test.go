@@ -68,7 +68,7 @@ func TestTheLinksOfAPageAskAuthorizeOnceForEachAction(t *testing.T) {
 		return nil
 	}})
 	enqueue(t, db, 1, sale)
-	get(t, h, "/messages?topic=email")
+	get(t, h, "/messages/1")
 	require.Equal(t, 1, asked[Action{Verb: View}])
 }
 
