@@ -76,12 +76,7 @@ func TestUndeliveredRemindersShowWithoutTheCountsByMinute(t *testing.T) {
 }
 
 func TestATenantsUserSeesNoReportsOfOthers(t *testing.T) {
-	h, db := open(t, Options{Authorize: func(_ *http.Request, a Action) error {
-		if a.TenantID != "acme" {
-			return errors.New("not your tenant")
-		}
-		return nil
-	}})
+	h, db := open(t, Options{Authorize: confinedToAcme})
 	loseReminders(t, db)
 	for _, path := range []string{"/?", "/topic?topic=sms&", "/failures?topic=sms&last=hour&long=1&"} {
 		page := request(h, http.MethodGet, path+"tenant=acme", nil).Body.String()
