@@ -16,6 +16,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/mysqltest"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/gorm-outbox/outbox/tests/internal/server"
@@ -124,7 +125,7 @@ func conflict(err error) bool {
 // address is a free address for the traffic between the nodes.
 func address(t *testing.T) string {
 	t.Helper()
-	port, err := server.FreePort()
+	port, err := testnet.FreePort()
 	require.NoError(t, err)
 	return fmt.Sprintf("%s:%d", server.Loopback, port)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/server"
 )
 
@@ -48,7 +49,7 @@ func (c *Cluster) allocate() error {
 		b := &broker{dir: filepath.Join(c.dir, strconv.Itoa(id)), addrs: map[Listener]string{}}
 		for _, l := range []Listener{Plain, Secure, Misadvertised, controller, nowhere} {
 			for b.addrs[l] == "" {
-				port, err := server.FreePort()
+				port, err := testnet.FreePort()
 				if err != nil {
 					return err
 				}

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/server"
 )
 
@@ -43,7 +44,7 @@ var quickWorkerSettings = map[string]string{
 
 // StartConnect starts a worker that has Debezium, and waits until it accepts connectors.
 func (c *Cluster) StartConnect(o ConnectOptions) (*Connect, error) {
-	port, err := server.FreePort()
+	port, err := testnet.FreePort()
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/server"
 )
 
@@ -73,7 +74,7 @@ func Start(product Product, durable bool, settings ...string) (*Server, error) {
 
 // launch starts the server on a port and waits until it answers.
 func (s *Server) launch(program string, settings []string) error {
-	port, err := server.FreePort()
+	port, err := testnet.FreePort()
 	if err != nil {
 		return fmt.Errorf("mysqltest: %w", err)
 	}

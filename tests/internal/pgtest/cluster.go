@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/testnet"
 	"github.com/gorm-outbox/outbox/tests/internal/server"
 	"github.com/jackc/pgx/v5"
 )
@@ -130,7 +131,7 @@ func (c *Cluster) create(o Options) error {
 	defer c.mu.Unlock()
 	var err error
 	for range portAttempts {
-		if c.port, err = server.FreePort(); err != nil {
+		if c.port, err = testnet.FreePort(); err != nil {
 			return fmt.Errorf("pgtest: %w", err)
 		}
 		if err = c.launch(); !errors.Is(err, errPortTaken) {

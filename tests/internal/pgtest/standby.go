@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/gorm-outbox/outbox/tests/internal/server"
+	"github.com/gorm-outbox/outbox/internal/testnet"
 )
 
 // StartStandby copies a cluster and starts the copy as its standby, which streams through a new
@@ -37,7 +37,7 @@ func follow(standby, primary *Cluster, slot string, o Options) (err error) {
 	if err := standby.configure(o); err != nil {
 		return err
 	}
-	if standby.port, err = server.FreePort(); err != nil {
+	if standby.port, err = testnet.FreePort(); err != nil {
 		return fmt.Errorf("pgtest: %w", err)
 	}
 	return standby.Restart()

@@ -3,12 +3,8 @@ package server
 
 import (
 	"bytes"
-	"fmt"
-	"math/rand/v2"
-	"net"
 	"os/exec"
 	"runtime"
-	"strconv"
 	"syscall"
 	"time"
 )
@@ -64,22 +60,6 @@ func (p *Process) End(signal syscall.Signal) {
 		_ = p.Cmd.Process.Kill()
 		<-p.Done
 	}
-}
-
-// FreePort finds a loopback port that nobody listens on, below those that systems give to outgoing
-// connections: no client can be given the port of a crashed server, which must be able to bind it
-// again.
-func FreePort() (int, error) {
-	const low, high = 15_000, 32_000
-	var err error
-	for range 100 {
-		port := low + rand.IntN(high-low)
-		var l net.Listener
-		if l, err = net.Listen("tcp", net.JoinHostPort(Loopback, strconv.Itoa(port))); err == nil {
-			return port, l.Close()
-		}
-	}
-	return 0, fmt.Errorf("no free port on %s between %d and %d: %w", Loopback, low, high, err)
 }
 
 // Tail returns the last lines of a log.
