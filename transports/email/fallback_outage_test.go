@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/stretchr/testify/require"
@@ -411,4 +412,52 @@ func TestNestedFallbacks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestABacklogTriesTheFirstWheneverItsCountDoubles(t *testing.T) {
+	withProviders(t, "two outages", func(t *testing.T, p *providers) {
+		for range 2 {
+			p.startTakeover(t)
+			var probes []int
+			for n := 2; n < 1024; n++ {
+				if p.route(newEmail()) != "b" {
+					probes = append(probes, n)
+				}
+			}
+			require.Equal(t, []int{128, 256, 512}, probes)
+			p.a = nil
+			require.Equal(t, "a a", p.routes(2))
+		}
+	})
+}
+
+func TestWithABreakerATiedEmailUsesNoAttempts(t *testing.T) {
+	ctx := context.WithValue(context.Background(), handback.Key{}, &handback.Attempt{Breaker: true})
+	lastAttempt := func(sender email.Sender, tied time.Duration) policy.Outcome {
+		e := tiedEmail()
+		e.UnknownSince = time.Now().Add(-tied)
+		_, err := sender.Send(ctx, e)
+		return policy.Settle(fmt.Errorf("a wrapper: %w", err), 2, 2, policy.Backoff{}, 0)
+	}
+	withProviders(t, "during a takeover", func(t *testing.T, p *providers) {
+		p.startTakeover(t)
+		for _, sender := range []email.Sender{p, email.Fallback(p, p.sender("c", &p.c))} {
+			for tied, wait := range map[time.Duration]time.Duration{
+				-time.Hour:  30 * time.Second, // the database's clock is ahead
+				time.Second: 30 * time.Second, 8 * time.Minute: 8 * time.Minute, 5 * time.Hour: time.Hour,
+			} {
+				p.calls = ""
+				outcome := lastAttempt(sender, tied)
+				require.Equal(t, policy.StatusPending, outcome.Status)
+				require.Equal(t, wait, outcome.Delay)
+				require.Equal(t, "a", p.calls)
+			}
+		}
+		p.a = noMailbox
+		require.Equal(t, policy.StatusRejected, lastAttempt(p, time.Minute).Status)
+	})
+	withProviders(t, "not if it fails alone", func(t *testing.T, p *providers) {
+		p.a = http503
+		require.Equal(t, policy.StatusFailed, lastAttempt(p, time.Minute).Status)
+	})
 }

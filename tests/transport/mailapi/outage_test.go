@@ -171,6 +171,58 @@ func TestFallbackSendsABacklogDuringAnOutage(t *testing.T) {
 	})
 }
 
+func TestAMailingReturnsToTheFirstAfterASecondOf503s(t *testing.T) {
+	inShop(t, outbox.TopicConfig{}, plain, func(t *testing.T, s *shop) {
+		recovers := sync.OnceValue(func() time.Time { return time.Now().Add(time.Second) })
+		s.first.behave(func(w http.ResponseWriter, r *http.Request) {
+			if time.Now().Before(recovers()) {
+				unavailable(w, r)
+			} else {
+				sesAPI.accept(w, r)
+			}
+		})
+		s.enqueue(1000)
+		rig.Pass(5 * time.Minute)
+		var switched int
+		for _, r := range rig.Records(t, s.db) {
+			require.Equal(t, outbox.StatusSent, r.Status)
+			switched += s.second.requestsFor(r)
+		}
+		t.Logf("%d emails went to the second sender", switched)
+		require.GreaterOrEqual(t, switched, 127)
+		require.LessOrEqual(t, switched, 536)
+	})
+}
+
+func TestTiedEmailsOutlastAnOutageOnlyWithABreaker(t *testing.T) {
+	for name, breaker := range map[string]policy.Breaker{"breaker": {Failures: 5}, "none": {}} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, outbox.TopicConfig{Breaker: breaker}, plain, func(t *testing.T, s *shop) {
+				s.first.behave(unavailable)
+				for i := range 120 {
+					rig.Enqueue(t, s.db, outbox.Message{
+						Topic: "email", Type: "order", MaxAttempts: 5,
+						Recipient: fmt.Sprintf("customer%d@example.test", i+1),
+					})
+					rig.Pass(30 * time.Second)
+				}
+				s.first.behave(sesAPI.accept)
+				rig.Pass(time.Hour)
+				var failed int
+				for _, r := range rig.Records(t, s.db) {
+					require.True(t, r.Status.Terminal(), "record %d", r.ID)
+					require.False(t, s.first.requestsFor(r) > 0 && s.second.requestsFor(r) > 0)
+					if r.Status != outbox.StatusSent {
+						require.Equal(t, 5, s.first.requestsFor(r))
+						failed++
+					}
+				}
+				require.Equal(t, name == "none", failed > 0, "%d of 120 have failed", failed)
+			})
+		})
+	}
+}
+
 func TestTheBreakerOpensIfBothSendersFail(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
 		"wrong token": postmarkSays(401, 10, "Bad or missing API token"), "502": respond(502, "Bad Gateway"),
