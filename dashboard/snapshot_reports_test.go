@@ -155,3 +155,58 @@ func TestAFailedReadDoesNotTurnTheOverviewGreen(t *testing.T) {
 		require.Contains(t, pageText(get(t, h, "/")), "reports could not be read")
 	})
 }
+
+func TestTheLongestWaitIsNotGreenWhileAChannelDeliversNothing(t *testing.T) {
+	for waiting := range 2 {
+		withoutHurry(t, func(t *testing.T) {
+			single, db := open(t, Options{})
+			fleet, err := NewFleet(map[string]*gorm.DB{"EU": db}, Options{Authorize: everything})
+			require.NoError(t, err)
+			loseReminders(t, db)
+			for range waiting { // on a healthy topic, whose own row stays green
+				enqueue(t, db, 1, sale)
+				backdate(t, db, time.Second)
+			}
+			require.Empty(t, withClass(get(t, single, "/"), "huge good"))
+			require.Len(t, withClass(get(t, fleet, "/"), "big good"), waiting)
+
+			require.NoError(t, db.Exec("UPDATE outbox SET report_status = NULL").Error)
+			time.Sleep(time.Minute)
+			require.Len(t, withClass(get(t, single, "/"), "huge good"), 1)
+		})
+	}
+}
+
+func TestATopicLinksToItsUndeliveredReminders(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		loseReminders(t, db)
+		time.Sleep(time.Hour) // the period ends by this clock, which must not be behind SQLite's
+		link := linkTo(t, h, "/topic?topic=sms", "Failures of the last 15 minutes")
+		require.Contains(t, pageText(get(t, h, link+"&long=1")), "131042")
+	})
+}
+
+func TestReadingReportsDoesNotKeepTheOnlyConnectionOfSQLite(t *testing.T) {
+	// One record that is missed or counted twice changes one of these results.
+	for lost, undelivered := range map[int]bool{1250: false, 1251: true} {
+		withoutHurry(t, func(t *testing.T) {
+			h, db := open(t, Options{})
+			pool, err := db.DB()
+			require.NoError(t, err)
+			pool.SetMaxOpenConns(1)
+			enqueue(t, db, 1250+lost, outbox.Message{Topic: "sms"})
+			require.NoError(t, db.Exec(`UPDATE outbox SET id = id * 10000, status = 'sent', sent_at = created_at,
+				report_status = CASE WHEN id <= 1000 OR id > 2250 THEN 'failed' END`).Error)
+			var turns int
+			beforeReports(t, h, func(ctx context.Context) error {
+				turns++
+				return pool.PingContext(ctx) // as the application
+			})
+			text := pageText(get(t, h, "/"))
+			require.Equal(t, 3, turns, "one for each 1,000 records")
+			require.NotContains(t, text, "could not be read")
+			require.Equal(t, undelivered, strings.Contains(text, "Failures of the last 15 minutes"))
+		})
+	}
+}
