@@ -432,7 +432,8 @@ func TestABacklogTriesTheFirstWheneverItsCountDoubles(t *testing.T) {
 }
 
 func TestWithABreakerATiedEmailUsesNoAttempts(t *testing.T) {
-	ctx := context.WithValue(context.Background(), handback.Key{}, &handback.Attempt{Breaker: true})
+	attempt := &handback.Attempt{Breaker: true, MaxBackoff: policy.DefaultMax}
+	ctx := context.WithValue(context.Background(), handback.Key{}, attempt)
 	lastAttempt := func(sender email.Sender, tied time.Duration) policy.Outcome {
 		e := tiedEmail()
 		e.UnknownSince = time.Now().Add(-tied)

@@ -223,6 +223,33 @@ func TestTiedEmailsOutlastAnOutageOnlyWithABreaker(t *testing.T) {
 	}
 }
 
+func TestTiedEmailsWaitNoLongerThanTheBackoffAllows(t *testing.T) {
+	topic := outbox.TopicConfig{Breaker: policy.Breaker{Failures: 10}, Backoff: policy.Backoff{Max: time.Minute}}
+	inShop(t, topic, plain, func(t *testing.T, s *shop) {
+		s.first.behave(unavailable)
+		s.trade(10 * time.Minute)
+		s.first.behave(sesAPI.accept)
+		rig.Pass(90 * time.Second)
+		for _, r := range rig.Records(t, s.db) {
+			require.Equal(t, outbox.StatusSent, r.Status)
+		}
+	})
+}
+
+func TestTheProbesOfAMailingDoNotOpenTheBreaker(t *testing.T) {
+	inShop(t, outbox.TopicConfig{Breaker: policy.Breaker{Failures: 3}}, plain, func(t *testing.T, s *shop) {
+		s.first.behave(hang)
+		s.trade(15 * time.Minute)
+		s.enqueue(600)
+		for range 12 {
+			rig.Pass(10 * time.Second)
+			held, err := outbox.Lanes(s.db)
+			require.NoError(t, err)
+			require.Empty(t, held)
+		}
+	})
+}
+
 func TestTheBreakerOpensIfBothSendersFail(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
 		"wrong token": postmarkSays(401, 10, "Bad or missing API token"), "502": respond(502, "Bad Gateway"),
