@@ -24,7 +24,7 @@ import (
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if shared != nil {
-		shared.remove()
+		shared.Remove()
 	}
 	if err := goleak.Find(); err != nil && code == 0 {
 		println(err.Error())
@@ -80,7 +80,7 @@ func testContract(t *testing.T, channels int, wrap func(*amqp.Transport) outbox.
 			var key, padding atomic.Value
 			behave := func(k, p string) { key.Store(k); padding.Store(p) }
 			behave("any", "")
-			proxy := transporttest.NewProxy(t, b.addr())
+			proxy := transporttest.NewProxy(t, b.Addr())
 			transport := newTransport(t, amqp.Config{
 				URL: b.url(proxy.Addr()), Exchange: "contract", Channels: channels,
 				RoutingKey: func(outbox.Delivery) string { return key.Load().(string) },
@@ -134,7 +134,7 @@ func TestWhatIsOnTheWire(t *testing.T) {
 	ch := b.exchange(t, "wire")
 	events, err := wire.CloudEvents("https://shop.example")
 	require.NoError(t, err)
-	transport := newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "wire", Format: events})
+	transport := newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "wire", Format: events})
 	id, err := transport.Send(context.Background(), order)
 	require.NoError(t, err)
 	require.Empty(t, id)
@@ -160,7 +160,7 @@ func TestDefaultExchange(t *testing.T) {
 	b := theBroker(t)
 	ch := b.exchange(t, "direct")
 	transport := newTransport(
-		t, amqp.Config{URL: b.url(b.addr()), RoutingKey: func(outbox.Delivery) string { return "direct" }},
+		t, amqp.Config{URL: b.url(b.Addr()), RoutingKey: func(outbox.Delivery) string { return "direct" }},
 	)
 	_, err := transport.Send(context.Background(), order)
 	require.NoError(t, err)
@@ -174,7 +174,7 @@ func TestUnroutable(t *testing.T) {
 	b := theBroker(t)
 	ch := b.exchange(t, "subscribers")
 	require.NoError(t, ch.QueueUnbind("subscribers", "#", "subscribers", nil))
-	cfg := amqp.Config{URL: b.url(b.addr()), Exchange: "subscribers"}
+	cfg := amqp.Config{URL: b.url(b.Addr()), Exchange: "subscribers"}
 	for unroutable, code := range map[amqp.Unroutable]string{"": "312", amqp.Retry: "312", amqp.Drop: ""} {
 		cfg.Unroutable = unroutable
 		_, err := newTransport(t, cfg).Send(context.Background(), order)
@@ -190,7 +190,7 @@ func TestUnroutable(t *testing.T) {
 func TestEachConnectionHasANewToken(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "tokens")
-	proxy := transporttest.NewProxy(t, b.addr())
+	proxy := transporttest.NewProxy(t, b.Addr())
 	tokens := []string{"expired", password, password}
 	transport := newTransport(t, amqp.Config{
 		URL: "amqp://" + user + "@" + proxy.Addr() + "/", Exchange: "tokens",
@@ -250,7 +250,7 @@ func TestBytes(t *testing.T) {
 	b := outbox.Bytes{ContentType: "application/avro", Data: []byte{0, 0xff, 1}}
 	d := order
 	d.Payload, _ = json.Marshal(b)
-	_, err := newTransport(t, amqp.Config{URL: broker.url(broker.addr()), Exchange: "bytes"}).Send(t.Context(), d)
+	_, err := newTransport(t, amqp.Config{URL: broker.url(broker.Addr()), Exchange: "bytes"}).Send(t.Context(), d)
 	require.NoError(t, err)
 	m, ok, err := ch.Get("bytes", true)
 	require.NoError(t, err)

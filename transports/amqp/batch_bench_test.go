@@ -18,7 +18,7 @@ func BenchmarkBatch(b *testing.B) {
 	broker := theBroker(b)
 	channel := broker.exchange(b, "bench")
 	require.NoError(b, channel.Confirm(false))
-	transport := newTransport(b, amqp.Config{URL: broker.url(broker.addr()), Exchange: "bench"})
+	transport := newTransport(b, amqp.Config{URL: broker.url(broker.Addr()), Exchange: "bench"})
 	ds := make([]outbox.Delivery, size)
 	for i := range ds {
 		ds[i] = order

@@ -17,7 +17,7 @@ func TestABadMessageFailsNoOtherOfItsBatch(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "mixed")
 	transport := newTransport(t, amqp.Config{
-		URL: b.url(b.addr()), Exchange: "mixed",
+		URL: b.url(b.Addr()), Exchange: "mixed",
 		RoutingKey: func(d outbox.Delivery) string { return d.Type },
 		Format: wire.FormatFunc(func(d outbox.Delivery) (wire.Wire, error) {
 			w, err := wire.Payload.Encode(d)
@@ -54,7 +54,7 @@ func TestAnUnroutableMessageFailsNoOtherWithItsID(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "copies")
 	transport := newTransport(t, amqp.Config{ // the default exchange routes by queue name
-		URL: b.url(b.addr()), RoutingKey: func(d outbox.Delivery) string { return d.Recipient },
+		URL: b.url(b.Addr()), RoutingKey: func(d outbox.Delivery) string { return d.Recipient },
 	})
 	// The first message on a channel is published alone, and the others together.
 	ds := []outbox.Delivery{order, order, order}

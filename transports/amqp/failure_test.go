@@ -30,7 +30,7 @@ func TestBrokersAnswers(t *testing.T) {
 	defer ch.ExchangeDelete("unbound", false, false) //nolint:errcheck // the node is thrown away
 	b.ctl(t, "add_user", "limited", "limited")
 	b.ctl(t, "set_permissions", "limited", "", "", "")
-	limited := "amqp://limited:limited@" + b.addr() + "/"
+	limited := "amqp://limited:limited@" + b.Addr() + "/"
 
 	credentials := policy.Failure{
 		Category: policy.CategoryCredentials, Code: "403", Class: policy.Transient, RetryAfter: time.Minute,
@@ -49,7 +49,7 @@ func TestBrokersAnswers(t *testing.T) {
 		},
 		"no permission": {amqp.Config{Exchange: "answers", URL: limited}, credentials},
 		"wrong password": {
-			amqp.Config{Exchange: "answers", URL: "amqp://limited:wrong@" + b.addr() + "/"}, credentials,
+			amqp.Config{Exchange: "answers", URL: "amqp://limited:wrong@" + b.Addr() + "/"}, credentials,
 		},
 		"no virtual host": {
 			amqp.Config{Exchange: "answers", URL: limited + "nowhere"},
@@ -66,7 +66,7 @@ func TestBrokersAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.cfg.URL == "" {
-				c.cfg.URL = b.url(b.addr())
+				c.cfg.URL = b.url(b.Addr())
 			}
 			transport := newTransport(t, c.cfg)
 			for range 2 { // what a channel has been closed for does not spoil the next
@@ -84,7 +84,7 @@ func TestARefusedTokenIsReplaced(t *testing.T) {
 	b.ctl(t, "set_permissions", "expiring", "", "", "")
 	logins := 0
 	transport := newTransport(t, amqp.Config{
-		URL: "amqp://expiring@" + b.addr() + "/", Exchange: "answers",
+		URL: "amqp://expiring@" + b.Addr() + "/", Exchange: "answers",
 		Token: func(context.Context) (string, error) { logins++; return "token", nil },
 	})
 	for range 2 {
@@ -96,7 +96,7 @@ func TestARefusedTokenIsReplaced(t *testing.T) {
 func TestTooLarge(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "large")
-	transport := newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "large"})
+	transport := newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "large"})
 	d := order
 	d.Payload = []byte(`"` + strings.Repeat("x", maxMessage) + `"`)
 	require.Equal(
@@ -110,11 +110,11 @@ func TestTooLarge(t *testing.T) {
 func TestOutage(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "outage")
-	transport := newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "outage"})
+	transport := newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "outage"})
 	_, err := transport.Send(context.Background(), order)
 	require.NoError(t, err)
 
-	b.kill()
+	b.Kill()
 	for range 3 { // the first may still find the connection
 		f := failed(context.Background(), t, transport, order)
 		require.Equal(t, policy.CategoryNetwork, f.Category)
@@ -124,7 +124,7 @@ func TestOutage(t *testing.T) {
 		failed(context.Background(), t, transport, order),
 	)
 
-	require.NoError(t, b.start())
+	require.NoError(t, b.Start())
 	_, err = transport.Send(context.Background(), order)
 	require.NoError(t, err, "the next attempt reconnects")
 }
@@ -132,7 +132,7 @@ func TestOutage(t *testing.T) {
 func TestConnectionLostInFlight(t *testing.T) {
 	b := theBroker(t)
 	ch := b.exchange(t, "flight")
-	proxy := transporttest.NewProxy(t, b.addr())
+	proxy := transporttest.NewProxy(t, b.Addr())
 	transport := newTransport(t, amqp.Config{URL: b.url(proxy.Addr()), Exchange: "flight", Channels: 1})
 	_, err := transport.Send(context.Background(), order)
 	require.NoError(t, err)
@@ -155,7 +155,7 @@ func TestConnectionLostInFlight(t *testing.T) {
 func TestLateReturn(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "late")
-	proxy := transporttest.NewProxy(t, b.addr())
+	proxy := transporttest.NewProxy(t, b.Addr())
 	queue := "late"
 	transport := newTransport(
 		t,
@@ -178,7 +178,7 @@ func TestLateReturn(t *testing.T) {
 func TestBlockedBrokerIsNotWaitedFor(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "blocked")
-	transport := newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "blocked"})
+	transport := newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "blocked"})
 	_, err := transport.Send(context.Background(), order)
 	require.NoError(t, err)
 	b.ctl(t, "set_vm_memory_high_watermark", "0.0000001")
@@ -209,7 +209,7 @@ func TestSilentServer(t *testing.T) {
 func TestClosed(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "closed")
-	transport := newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "closed"})
+	transport := newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "closed"})
 	_, err := transport.Send(context.Background(), order)
 	require.NoError(t, err)
 	require.NoError(t, transport.Close())

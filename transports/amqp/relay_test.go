@@ -13,7 +13,7 @@ func TestHeadersDoNotGiveAMessageATenant(t *testing.T) {
 	ch := broker.exchange(t, "relay")
 	d := order
 	d.TenantID, d.Headers = "", map[string]string{amqp.HeaderTenant: "other"}
-	transport := newTransport(t, amqp.Config{URL: broker.url(broker.addr()), Exchange: "relay"})
+	transport := newTransport(t, amqp.Config{URL: broker.url(broker.Addr()), Exchange: "relay"})
 	_, err := transport.Send(t.Context(), d)
 	require.NoError(t, err)
 	m, ok, err := ch.Get("relay", true)

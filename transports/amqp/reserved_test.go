@@ -19,7 +19,7 @@ func TestReservedQueues(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, private.Name, "amq.gen-", "the broker has chosen the name")
 	topic := func(d outbox.Delivery) string { return d.Topic }
-	direct := newTransport(t, amqp.Config{URL: b.url(b.addr()), RoutingKey: topic})
+	direct := newTransport(t, amqp.Config{URL: b.url(b.Addr()), RoutingKey: topic})
 	for _, queue := range []string{private.Name, "amq.rabbitmq.reply-to", "amq.rabbitmq.reply-to.g1h2", "amq."} {
 		d := order
 		d.Topic = queue
@@ -33,7 +33,7 @@ func TestReservedQueues(t *testing.T) {
 	// With an exchange a routing key names no queue.
 	d := order
 	d.Topic = "amq.any"
-	_, err = newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "reserved", RoutingKey: topic}).
+	_, err = newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "reserved", RoutingKey: topic}).
 		Send(context.Background(), d)
 	require.NoError(t, err)
 }
@@ -43,7 +43,7 @@ func TestReservedQueues(t *testing.T) {
 func TestRoutingHeaders(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "copies")
-	transport := newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "copies"})
+	transport := newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "copies"})
 	for _, header := range []string{"CC", "BCC"} {
 		d := order
 		d.Headers = map[string]string{header: "elsewhere"}
@@ -66,7 +66,7 @@ func TestAFullQueueIsAKnownRefusal(t *testing.T) {
 	ch := b.exchange(t, "nack")
 	fullQueue(t, ch, "full-alone")
 	transport := newTransport(t, amqp.Config{
-		URL: b.url(b.addr()), RoutingKey: func(outbox.Delivery) string { return "full-alone" },
+		URL: b.url(b.Addr()), RoutingKey: func(outbox.Delivery) string { return "full-alone" },
 	})
 	want := policy.Failure{Category: policy.CategoryNetwork, Code: "nack", RetryAfter: time.Minute}
 	require.Equal(t, want, failed(context.Background(), t, transport, order))
@@ -74,7 +74,7 @@ func TestAFullQueueIsAKnownRefusal(t *testing.T) {
 	// Behind an exchange another queue may have taken the message, as here.
 	fullQueue(t, ch, "full-beside")
 	require.NoError(t, ch.QueueBind("full-beside", "#", "nack", false, nil))
-	transport = newTransport(t, amqp.Config{URL: b.url(b.addr()), Exchange: "nack"})
+	transport = newTransport(t, amqp.Config{URL: b.url(b.Addr()), Exchange: "nack"})
 	want.OutcomeUnknown = true
 	require.Equal(t, want, failed(context.Background(), t, transport, order))
 	_, arrived, err := ch.Get("nack", true)

@@ -13,7 +13,7 @@ import (
 func TestAStopHandsBackTheMessagesThatWaitForAChannel(t *testing.T) {
 	b := theBroker(t)
 	b.exchange(t, "stopping")
-	proxy := transporttest.NewProxy(t, b.addr())
+	proxy := transporttest.NewProxy(t, b.Addr())
 	transport := newTransport(t, amqp.Config{URL: b.url(proxy.Addr()), Exchange: "stopping", Channels: 1})
 	attempt, stop := testnet.Stoppable(t)
 	midway := attempt()
