@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -68,7 +69,7 @@ func handle(ctx context.Context, handler outbox.Transport, record *kgo.Record) b
 	d := kafka.Delivery(record)
 	backoff := policy.Backoff{Base: time.Second, Max: time.Minute}
 	for attempt := 0; ; attempt++ {
-		_, err := handler.Send(ctx, d)
+		err := try(ctx, handler, d)
 		if err == nil {
 			return true
 		}
@@ -84,6 +85,17 @@ func handle(ctx context.Context, handler outbox.Transport, record *kgo.Record) b
 			return false
 		}
 	}
+}
+
+func try(ctx context.Context, handler outbox.Transport, d outbox.Delivery) (err error) {
+	defer func() {
+		if recover() != nil {
+			debug.PrintStack()
+			err = &policy.Failure{Category: policy.CategoryRejected, Code: "panic"}
+		}
+	}()
+	_, err = handler.Send(ctx, d)
+	return err
 }
 
 func check(err error) {

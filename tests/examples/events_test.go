@@ -1,0 +1,36 @@
+package examples
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/stretchr/testify/require"
+)
+
+// The consumers' handlers begin with reserving, and tests put panicking before it.
+const (
+	reserving = `log.Println("reserving`
+	panicking = `if event.Order < 0 { panic("private") }; `
+)
+
+// placed returns an event for the consumers, with the order's number as its message ID.
+func placed(order int) outbox.Delivery {
+	return outbox.Delivery{
+		Topic: "orders", Type: "placed", MessageID: strconv.Itoa(order),
+		Payload: fmt.Appendf(nil, `{"order": %d}`, order),
+	}
+}
+
+// replaced applies pairs of an old and a new string to source, which must contain each old one.
+func replaced(t *testing.T, source string, pairs ...string) string {
+	t.Helper()
+	for pair := range slices.Chunk(pairs, 2) {
+		require.Contains(t, source, pair[0])
+		source = strings.ReplaceAll(source, pair[0], pair[1])
+	}
+	return source
+}
