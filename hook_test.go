@@ -2,12 +2,14 @@ package outbox_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
 )
 
 // These tests run the hooks of Account, which the guide recommends.
@@ -52,4 +54,20 @@ func TestAHookDoesNotWelcomeASoftDeletedAccountAgain(t *testing.T) {
 
 	require.NoError(t, db.Create(&Purchase{Account: account}).Error)
 	outboxtest.RequireNotEnqueued(t, db, outboxtest.Match{Type: "welcome"})
+}
+
+// The guide warns of this.
+func TestAHookTakesAConflictingRowForANewOne(t *testing.T) {
+	db := sqlitetest.Open(t)
+	require.NoError(t, db.AutoMigrate(&Account{}))
+	require.NoError(t, db.Exec("INSERT INTO accounts (email) VALUES ('old@example.com')").Error)
+
+	accounts := []Account{{Email: "old@example.com"}, {Email: "new@example.com"}}
+	require.NoError(t, db.Clauses(clause.OnConflict{DoNothing: true}).Create(&accounts).Error)
+
+	var created Account
+	require.NoError(t, db.Take(&created, "email = ?", "new@example.com").Error)
+	outboxtest.RequireEnqueued(t, db, outboxtest.Match{
+		Recipient: "old@example.com", IdempotencyKey: fmt.Sprint("welcome:", created.ID),
+	})
 }

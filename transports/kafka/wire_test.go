@@ -107,3 +107,25 @@ func TestBytes(t *testing.T) {
 		require.Equal(t, d.Payload, got.Payload)
 	}
 }
+
+func TestATombstoneNeedsAFormatWithoutABody(t *testing.T) {
+	published := func(format wire.Format) *kgo.Record {
+		addr := startCluster(t).ListenAddrs()[0]
+		d := order
+		d.Payload = nil
+		_, err := newTransport(t, kafka.Config{Client: connect(t, addr), Format: format}).Send(t.Context(), d)
+		require.NoError(t, err)
+		return consume(t, addr, 1)[0]
+	}
+	require.Equal(t, "null", string(published(nil).Value))
+	noBody := wire.FormatFunc(func(outbox.Delivery) (wire.Wire, error) { return wire.Wire{}, nil })
+	require.Nil(t, published(noBody).Value)
+}
+
+func TestAConsumerSeesTheTimeOfPublishing(t *testing.T) {
+	addr := startCluster(t).ListenAddrs()[0]
+	before := time.Now().Truncate(time.Second)
+	_, err := newTransport(t, kafka.Config{Client: connect(t, addr)}).Send(t.Context(), order)
+	require.NoError(t, err)
+	require.WithinRange(t, kafka.Delivery(consume(t, addr, 1)[0]).EnqueuedAt, before, time.Now())
+}

@@ -33,6 +33,19 @@ func TestNoStreamIsTheOperatorsFault(t *testing.T) {
 	require.Equal(t, policy.Failure{Category: policy.CategoryNetwork, Code: "no_stream", RetryAfter: time.Minute}, f)
 }
 
+func TestWithoutAStreamASubscriberGetsEveryAttempt(t *testing.T) {
+	js := connect(t, startServer(t).ClientURL())
+	transport := newTransport(t, nats.Config{JetStream: js})
+	for range 2 {
+		ctx, expire := testnet.Expiring(t)
+		_, err := js.Conn().Subscribe("orders.>", func(*client.Msg) { expire() })
+		require.NoError(t, err)
+		f := failed(ctx, t, transport) // returns only after the subscriber has its copy
+		require.Equal(t, policy.CategoryTimeout, f.Category)
+		require.Equal(t, "timeout", f.Code)
+	}
+}
+
 func TestMissingPermissionIsFound(t *testing.T) {
 	s := startServer(t)
 	stream(t, connect(t, s.ClientURL()))

@@ -42,3 +42,8 @@ func TestHeadersDoNotGiveAMessageATenantOrAType(t *testing.T) {
 	got := roundTrip(t)(d)
 	require.Empty(t, got.TenantID+got.Type)
 }
+
+func TestAConsumerSeesTheTimeOfPublishing(t *testing.T) {
+	before := time.Now()
+	require.WithinRange(t, roundTrip(t)(order).EnqueuedAt, before, time.Now())
+}

@@ -1,0 +1,98 @@
+package declared
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	driver "github.com/go-sql-driver/mysql"
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+	"gorm.io/driver/mysql"
+	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
+)
+
+// These tests confirm the warnings and the advice of docs/model-messages.md.
+
+type basket struct {
+	ID    int64
+	Name  string `gorm:"size:20;unique"`
+	Lines []basketLine
+}
+
+type basketLine struct{ ID, BasketID int64 }
+
+type steppedRow struct {
+	ID   int64 `gorm:"autoIncrementIncrement:3"`
+	Name string
+}
+
+type uuidRow struct {
+	ID   string `gorm:"size:36;default:(uuid())"`
+	Name string
+}
+
+func named(name string, id any) ([]outbox.Message, error) {
+	return []outbox.Message{{Topic: "events", Type: fmt.Sprint(name, ":", id)}}, nil
+}
+
+func (b *basket) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return named(b.Name, b.ID)
+}
+
+func (l *basketLine) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return named("line", l.ID)
+}
+
+func (r *steppedRow) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return named(r.Name, r.ID)
+}
+
+func (r *uuidRow) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return named(r.Name, r.ID)
+}
+
+// declaredBy creates rows, and returns the types of their messages.
+func declaredBy(t *testing.T, db *gorm.DB, rows any, clauses ...clause.Expression) []string {
+	t.Helper()
+	rig.Exec(t, db, "DELETE FROM outbox")
+	require.NoError(t, db.Clauses(clauses...).Create(rows).Error)
+	return rig.TypesOf(rig.Records(t, db))
+}
+
+func TestTheMessagesOfLinesComeFirst(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		require.NoError(t, db.AutoMigrate(&basket{}, &basketLine{}))
+		require.Equal(t, []string{"line:1", "line:2", "basket:1"},
+			declaredBy(t, db, &basket{Name: "basket", Lines: make([]basketLine, 2)}))
+	})
+}
+
+func TestOnlyTheNewRowOfAnUpsertDeclaresAMessage(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		require.NoError(t, db.AutoMigrate(&basket{}))
+		declaredBy(t, db, &basket{Name: "old"})
+		got := declaredBy(t, db, []basket{{Name: "old"}, {Name: "new"}}, clause.OnConflict{DoNothing: true})
+		id := rig.Scalar[int64](t, db, "SELECT id FROM baskets WHERE name = 'new'")
+		require.Equal(t, []string{fmt.Sprint("new:", id)}, got)
+	})
+}
+
+func TestTheIDsThatGORMAssignsOnMySQL(t *testing.T) {
+	config, err := driver.ParseDSN(rig.MySQLDSN(t))
+	require.NoError(t, err)
+	config.Params = map[string]string{"auto_increment_increment": "3"}
+	db := rig.OpenGorm(t, mysql.Open(config.FormatDSN()), gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	require.NoError(t, db.AutoMigrate(&basket{}, &steppedRow{}, &uuidRow{}))
+
+	require.Equal(t, []string{"a:1", "b:2"}, declaredBy(t, db, []basket{{Name: "a"}, {Name: "b"}}))
+	require.Equal(t, 4, rig.Scalar[int](t, db, "SELECT id FROM baskets WHERE name = 'b'"))
+	require.Equal(t, []string{"c:7"}, declaredBy(t, db, &basket{Name: "c"}))
+	require.Equal(t, []string{"a:1", "b:4"}, declaredBy(t, db, []steppedRow{{Name: "a"}, {Name: "b"}}))
+
+	require.Equal(t, []string{"a:"}, declaredBy(t, db, &uuidRow{Name: "a"}))
+	require.Equal(t, []string{"b:own"}, declaredBy(t, db, &uuidRow{ID: "own", Name: "b"}))
+}
