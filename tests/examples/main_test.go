@@ -49,12 +49,18 @@ func init() { testnet.Offline() }`
 // buildExample builds a program below example, which then cannot resolve any name. If main is not
 // empty, it replaces the program's main.go.
 func buildExample(name, program, main string) error {
+	return buildEdited(name, program, map[string]string{"main.go": main})
+}
+
+// buildEdited is like buildExample, but can replace any of the program's files.
+func buildEdited(name, program string, files map[string]string) error {
+	files["offline.go"] = offline
 	dir, err := filepath.Abs(filepath.Join("../../example", name))
 	if err != nil {
 		return err
 	}
 	replace := map[string]string{}
-	for file, text := range map[string]string{"offline.go": offline, "main.go": main} {
+	for file, text := range files {
 		if text == "" {
 			continue
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The guide's code for Kafka and RabbitMQ runs in the tests of their transports.
 func TestFirstEvent(t *testing.T) {
 	r := newReader(t, "brokers.md")
 	broker, err := server.NewServer(&server.Options{
