@@ -112,7 +112,7 @@ func (t *tour) takeOver(ctx context.Context) (empty int, taken outbox.Summary, e
 }
 
 // deliverOnce is the main function of the worker process that scene 6 kills. It delivers only
-// e-mail.
+// email.
 func deliverOnce(ctx context.Context, dsn string, mailPort int) (err error) {
 	db, err := connect(dsn)
 	if err != nil {

@@ -29,7 +29,7 @@ func (t *tour) commit(ctx context.Context) error {
 	if err := t.shop.Place(ctx, &order); err != nil {
 		return err
 	}
-	say("app", "places order %d, the event that it declares and its e-mail in one transaction",
+	say("app", "places order %d, the event that it declares and its email in one transaction",
 		order.ID)
 	before, err := t.show(ctx)
 	if err != nil {

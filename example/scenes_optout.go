@@ -8,12 +8,12 @@ import (
 	"gorm.io/gorm"
 )
 
-// OptOut is a customer who wants no e-mails.
+// OptOut is a customer who wants no emails.
 type OptOut struct {
 	Customer string `gorm:"primaryKey"` // Order.Customer
 }
 
-// optedOut returns a function that gives the reason not to send an e-mail, or an empty text. The
+// optedOut returns a function that gives the reason not to send an email, or an empty text. The
 // processor calls it before each attempt.
 func optedOut(db *gorm.DB) func(context.Context, outbox.Delivery) (string, error) {
 	return func(ctx context.Context, d outbox.Delivery) (reason string, err error) {
@@ -35,7 +35,7 @@ func (t *tour) optOut(ctx context.Context) error {
 	if err := t.db.WithContext(ctx).Create(&OptOut{Customer: order.Customer}).Error; err != nil {
 		return err
 	}
-	say("app", "places order %d; its customer opts out of e-mails before one is sent", order.ID)
+	say("app", "places order %d; its customer opts out of emails before one is sent", order.ID)
 	summary := t.round(ctx)
 	records, err := t.show(ctx)
 	return errors.Join(err,

@@ -18,7 +18,7 @@ func (t *tour) tenants(ctx context.Context) error {
 	began := time.Now()
 	t.round(ctx)
 	took, least := time.Since(began), 2*time.Second/whatsAppRate
-	say("app", "enqueues an e-mail in the DeadLetter function of the topic")
+	say("app", "enqueues an email in the DeadLetter function of the topic")
 	t.round(ctx)
 	records, err := t.show(ctx)
 	if err := errors.Join(err,
@@ -43,8 +43,8 @@ func (t *tour) fallBack(ctx context.Context, record outbox.Record) error {
 			return err
 		}
 	}
-	say("app", "enqueues one e-mail in the Undelivered function of the topic")
-	return same("e-mails sent instead", t.round(ctx).Sent, 1)
+	say("app", "enqueues one email in the Undelivered function of the topic")
+	return same("emails sent instead", t.round(ctx).Sent, 1)
 }
 
 func (t *tour) loseReply(ctx context.Context) error {

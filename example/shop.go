@@ -19,7 +19,7 @@ const (
 	topicOrders   = "orders"
 )
 
-// Message types. The e-mail templates are in this program. The provider approves and stores the
+// Message types. The email templates are in this program. The provider approves and stores the
 // WhatsApp template.
 const (
 	typeConfirmation = "order_confirmation"
@@ -36,7 +36,7 @@ var orderPlaced = outbox.Define[OrderPlaced](topicOrders, "order.placed.v1")
 type Order struct {
 	ID       int64  // assigned by the database
 	Tenant   string // the shop; the application serves several
-	Customer string // e-mail address
+	Customer string // email address
 	Phone    string // in international format; empty: none
 	Product  string // its SKU
 	Quantity int    // at least 1
@@ -57,7 +57,7 @@ type OrderPlaced struct {
 	Quantity int    `json:"quantity"` // pieces
 }
 
-// OrderMail is the payload of the e-mails and holds everything that the templates need. A mail may
+// OrderMail is the payload of the emails and holds everything that the templates need. A mail may
 // be sent much later. Its content is fixed when it is enqueued.
 type OrderMail struct {
 	OrderID  int64  `json:"order_id"`         // Order.ID
@@ -90,7 +90,7 @@ func (o *Order) OutboxMessages(
 // Shop is the service of the application.
 type Shop struct{ db *gorm.DB }
 
-// Place saves an order and enqueues its confirmation e-mail. It does not call the mail server, so
+// Place saves an order and enqueues its confirmation email. It does not call the mail server, so
 // an order succeeds while the mail server is down.
 func (s *Shop) Place(ctx context.Context, order *Order) error {
 	return s.db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
@@ -126,7 +126,7 @@ func (s *Shop) SetQuantity(ctx context.Context, orderID int64, quantity int) err
 	})
 }
 
-// Ship stores the tracking number and enqueues an e-mail to the customer. Carriers repeat their
+// Ship stores the tracking number and enqueues an email to the customer. Carriers repeat their
 // webhooks. The message has an idempotency key, so repeated calls for an order send one mail.
 func (s *Shop) Ship(ctx context.Context, orderID int64, parcel string) (outbox.Receipt, error) {
 	var receipt outbox.Receipt
@@ -172,7 +172,7 @@ func (s *Shop) Announce(ctx context.Context, orderID int64) (outbox.Receipt, err
 	return receipt, err
 }
 
-// mailInstead sends an e-mail in place of a WhatsApp message that was rejected, or that the
+// mailInstead sends an email in place of a WhatsApp message that was rejected, or that the
 // provider has reported as failed.
 func mailInstead(tx *gorm.DB, r outbox.Record) error {
 	reportedFailed := r.ReportStatus != nil && *r.ReportStatus == outbox.ReportFailed

@@ -14,7 +14,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// templates holds three files per e-mail type: subject, HTML and plain text.
+// templates holds three files per email type: subject, HTML and plain text.
 //
 //go:embed templates
 var templates embed.FS

@@ -107,8 +107,8 @@ func ExampleRequireNotEnqueued() {
 		return fmt.Errorf("out of stock")
 	})
 	outboxtest.RequireNotEnqueued(t, db, outboxtest.Match{Topic: "email"})
-	fmt.Println("no e-mail:", err)
-	// Output: no e-mail: out of stock
+	fmt.Println("no email:", err)
+	// Output: no email: out of stock
 }
 
 func ExampleRequireCount() {

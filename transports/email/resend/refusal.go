@@ -54,7 +54,7 @@ var named = map[string]policy.Failure{
 	"concurrent_idempotent_requests": {
 		Category: policy.CategoryIdempotencyConflict, RetryAfter: busyWait, OutcomeUnknown: true,
 	},
-	// Resend accepted a different body under this key. The e-mail has most probably been sent, and
+	// Resend accepted a different body under this key. The email has most probably been sent, and
 	// a retry changes nothing.
 	"invalid_idempotent_request": {
 		Category: policy.CategoryIdempotencyConflict, Class: policy.Permanent, OutcomeUnknown: true,

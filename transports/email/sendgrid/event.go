@@ -10,7 +10,7 @@ import (
 	"github.com/gorm-outbox/outbox/transports/internal/provider"
 )
 
-// event holds the fields of an event that are used here. Arguments of the e-mail are beside them.
+// event holds the fields of an event that are used here. Arguments of the email are beside them.
 type event struct {
 	Event     string `json:"event"`
 	Timestamp int64  `json:"timestamp"` // seconds

@@ -68,7 +68,7 @@ func isASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 })
 }
 
-// needsUTF8 reports whether the e-mail requires a server with SMTPUTF8 (RFC 6531).
+// needsUTF8 reports whether the email requires a server with SMTPUTF8 (RFC 6531).
 func needsUTF8(e email.Email) bool {
 	return !isASCII(e.From.Address) || !isASCII(e.To.Address) || !isASCII(e.ReplyTo.Address) ||
 		slices.ContainsFunc(slices.Concat(e.Cc, e.Bcc), func(a netmail.Address) bool {
@@ -76,7 +76,7 @@ func needsUTF8(e email.Email) bool {
 		})
 }
 
-// withoutUTF8 returns the failure of such an e-mail at a server without SMTPUTF8. The sender's
+// withoutUTF8 returns the failure of such an email at a server without SMTPUTF8. The sender's
 // address is the same for every message, so no message is rejected for it.
 func withoutUTF8(e email.Email) error {
 	switch {

@@ -10,7 +10,7 @@ import (
 	"github.com/wneessen/go-mail"
 )
 
-// encode returns the e-mail in its wire format.
+// encode returns the email in its wire format.
 func encode(e email.Email, id string, now time.Time) ([]byte, error) {
 	m := mail.NewMsg(mail.WithNoDefaultUserAgent())
 	setAddress(m, mail.HeaderFrom, e.From)

@@ -8,7 +8,7 @@ import (
 )
 
 // withReference adds the headers by which a provider's delivery reports find their message. A
-// header that the e-mail already has stays as it is.
+// header that the email already has stays as it is.
 func withReference(e email.Email, host string) email.Email {
 	headers := providerHeaders(strings.ToLower(host), e.Reference)
 	if headers == nil {
