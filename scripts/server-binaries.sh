@@ -3,9 +3,9 @@
 # and prints the directory of its executables. It needs no root, installs no system package and
 # starts no service.
 #
-# Products: postgres, mysql, mariadb, sqlite, rabbitmq, postfix, promtool, chromium. Without a version
-# they come from apt's packages for this system, or else from conda-forge. A version of postgres,
-# mysql or sqlite comes from conda-forge, and mariadb 11.8 from Debian.
+# Products: postgres, mysql, mariadb, sqlite, rabbitmq, postfix, promtool, jq, chromium. Without a
+# version they come from apt's packages for this system, or else from conda-forge. A version of
+# postgres, mysql or sqlite comes from conda-forge, and mariadb 11.8 from Debian.
 set -eu
 
 say() { echo "server-binaries: $*" >&2; }
@@ -146,6 +146,15 @@ promtool() {
 	wrap "$tree/usr/bin/promtool"
 }
 
+jq() {
+	if ! has_apt; then
+		from_conda jq
+		return
+	fi
+	from_apt jq
+	wrap "$tree/usr/bin/jq"
+}
+
 chromium() {
 	from_apt chromium-headless-shell fonts-dejavu-core
 	echo "<fontconfig><dir>$tree/usr/share/fonts</dir><include ignore_missing='yes'>/etc/fonts/fonts.conf</include></fontconfig>" \
@@ -155,7 +164,7 @@ chromium() {
 
 if [ ! -e "$home/complete" ]; then
 	case $product in
-	postgres | mysql | mariadb | sqlite | rabbitmq | postfix | promtool | chromium) ;;
+	postgres | mysql | mariadb | sqlite | rabbitmq | postfix | promtool | jq | chromium) ;;
 	*) die "unknown product $product" ;;
 	esac
 	say "unpacking $product${version:+ $version} into $home"

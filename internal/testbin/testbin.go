@@ -28,6 +28,7 @@ var places = map[string][]string{
 		"google-chrome-stable", "/Applications/Chromium.app/Contents/MacOS/Chromium",
 		"/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
 	},
+	"jq":       {"jq"},
 	"postfix":  {"/usr/lib/postfix/*bin/master", "/usr/lib*/postfix/master"},
 	"promtool": {"promtool"},
 	// The wrapper that Debian puts on PATH insists on the user of its service.
@@ -38,8 +39,8 @@ var places = map[string][]string{
 	},
 }
 
-// Find returns the path of the program of chromium, postfix, promtool or rabbitmq. The error says
-// how to get a missing one.
+// Find returns the path of the program of chromium, jq, postfix, promtool or rabbitmq. The error
+// says how to get a missing one.
 func Find(product string) (string, error) {
 	names, ok := places[product]
 	if !ok {
