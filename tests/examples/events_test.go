@@ -1,6 +1,7 @@
 package examples
 
 import (
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,17 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The consumers' handlers begin with reserving, and tests put panicking before it.
-const (
-	reserving = `log.Println("reserving`
-	panicking = `if event.Order < 0 { panic("private") }; `
-)
-
 // placed returns an event for the consumers, with the order's number as its message ID.
 func placed(order int) outbox.Delivery {
 	return outbox.Delivery{
 		Topic: "orders", Type: "placed", MessageID: strconv.Itoa(order),
-		Payload: fmt.Appendf(nil, `{"order": %d}`, order),
+		ProviderKey: rand.Text(), // so that NATS passes duplicates on
+		Payload:     fmt.Appendf(nil, `{"order": %d}`, order),
 	}
 }
 
