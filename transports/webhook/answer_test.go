@@ -119,6 +119,8 @@ func TestPermanentStatuses(t *testing.T) {
 		{[]int{}, 410, policy.Permanent},
 		{append(webhook.DefaultPermanentStatuses(), 409), 409, policy.Permanent},
 		{append(webhook.DefaultPermanentStatuses(), 409), 413, policy.Permanent},
+		{append(webhook.DefaultPermanentStatuses(), 302), 302, policy.Permanent},
+		{nil, 302, policy.Transient},
 		{nil, 404, policy.Transient},
 	} {
 		t.Run(fmt.Sprint(c.statuses, c.status), func(t *testing.T) {
