@@ -97,7 +97,7 @@ func (p runningProgram) awaitOutput(t *testing.T, text string, n int) (output st
 }
 
 func TestTheFirstProducerOnEachTopicOfTheGuide(t *testing.T) {
-	producer := buildFromGuide(t, "outbox.Enqueue", nil)
+	producer := buildFromGuide(t, "ProcessAll", nil)
 	for _, command := range kafkaGuide(t, "kafka-topics.sh") {
 		args := strings.Fields(strings.ReplaceAll(command, "\\\n", ""))[1:]
 		_, err := kafkatest.Tool(t.Context(), "", "org.apache.kafka.tools.TopicCommand", args...)
