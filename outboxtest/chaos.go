@@ -40,6 +40,8 @@ type ChaosOptions struct {
 // worker is busy, and that worker continues after another has taken over. Chaos expires leases
 // itself instead of waiting for them, so a run takes a few seconds at most.
 //
+// The faults are injected in the test process, and touch neither the network nor the server.
+//
 // The outbox in db must have no unfinished messages and no other workers. The transport should call
 // a test server, not the real provider.
 func Chaos(t testing.TB, db *gorm.DB, transport outbox.Transport, o ChaosOptions) {
