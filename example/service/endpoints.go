@@ -61,8 +61,13 @@ func toEndpoints(tx *gorm.DB, m outbox.Message) ([]outbox.Message, error) {
 
 // endpointSecrets returns the secret for a webhook, or drops it if its endpoint has been removed.
 func endpointSecrets(db *gorm.DB, d outbox.Delivery) (secrets []string, err error) {
-	err = db.Model(&Endpoint{}).Where("tenant_id = ? AND url = ?", d.TenantID, d.Recipient).
-		Pluck("secret", &secrets).Error
+	find := func(tx *gorm.DB) error {
+		return tx.Model(&Endpoint{}).Where("tenant_id = ? AND url = ?", d.TenantID, d.Recipient).
+			Pluck("secret", &secrets).Error
+	}
+	if err = find(db); err == nil && len(secrets) == 0 {
+		err = db.Transaction(find) // a replica may lag, and transactions use the primary
+	}
 	if err == nil && len(secrets) == 0 {
 		err = policy.Failure{Category: policy.CategorySuppressed, Code: "endpoint_removed"}
 	}
