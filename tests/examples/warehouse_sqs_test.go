@@ -1,0 +1,144 @@
+package examples
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+)
+
+// sqsConsumer is the loop that an existing service already has.
+const sqsConsumer = `package main
+
+import (
+	"cmp"
+	"context"
+	"log"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/cloud/amazon"
+	"gorm.io/gorm"
+)
+
+func run(ctx context.Context, db *gorm.DB, name string) {
+	url := os.Getenv("SQS")
+	client := sqs.New(sqs.Options{Region: "eu-west-1", BaseEndpoint: &url, DisableMessageChecksumValidation: true})
+	for {
+		received, err := client.ReceiveMessage(ctx,
+			&sqs.ReceiveMessageInput{QueueUrl: &url, MessageAttributeNames: []string{"All"}})
+		if ctx.Err() != nil {
+			return
+		}
+		check(err)
+		for _, msg := range received.Messages {
+			err := handleMessage(ctx, db, name, msg)
+			if err == nil {
+				_, err = client.DeleteMessage(ctx, &sqs.DeleteMessageInput{QueueUrl: &url, ReceiptHandle: msg.ReceiptHandle})
+			}
+			if err != nil {
+				d, f := amazon.Delivery(msg), policy.FailureOf(err)
+				log.Printf("event %q of type %q failed: %s/%s", d.MessageID, d.Type, f.Category, f.Code)
+			}
+		}
+	}
+}
+`
+
+func setUpSQS(r *reader) (subscribe func(*warehouse)) {
+	buildFromSnippets(r, sqsConsumer, "func handleMessage")
+	return func(w *warehouse) {
+		queue := &fifoQueue{}
+		cfg := amazonAt(w.reader.t, queue.serve)
+		client := sqs.NewFromConfig(cfg, func(o *sqs.Options) { o.DisableMessageChecksumValidation = true })
+		transport, err := queueTransport(client, *cfg.BaseEndpoint+"/123456789012/orders.fifo")
+		require.NoError(w, err)
+		w.reader.prelude += "SQS=" + *cfg.BaseEndpoint + "\n"
+		w.broker = retrier{transport, w, queue.length}
+	}
+}
+
+// fifoQueue is a mock of a FIFO queue with one message group. Its maxReceiveCount outlasts every
+// fault that ends, so only the unwanted order leaves for the dead-letter queue.
+type fifoQueue struct {
+	mu          sync.Mutex
+	messages    []types.Message
+	sent        int
+	hiddenUntil time.Time // zero until the first message has been received
+}
+
+func (q *fifoQueue) serve(w http.ResponseWriter, r *http.Request) {
+	var request struct {
+		Entries       []types.SendMessageBatchRequestEntry
+		ReceiptHandle string
+	}
+	if json.NewDecoder(r.Body).Decode(&request) != nil {
+		return // the consumer has stopped
+	}
+	switch r.Header.Get("X-Amz-Target") {
+	case "AmazonSQS.SendMessageBatch":
+		entry := request.Entries[0]
+		fmt.Fprintf(w, `{"Successful": [{"Id": %q, "MessageId": %q}]}`, *entry.Id, q.add(entry))
+	case "AmazonSQS.ReceiveMessage":
+		messages := q.receive()
+		if messages == nil {
+			rig.Pass(5 * rig.Tick) // in place of a long poll
+		}
+		_ = json.NewEncoder(w).Encode(map[string]any{"Messages": messages})
+	case "AmazonSQS.DeleteMessage":
+		q.remove(request.ReceiptHandle)
+	}
+}
+
+func (q *fifoQueue) add(entry types.SendMessageBatchRequestEntry) (id string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.sent++
+	id = strconv.Itoa(q.sent)
+	q.messages = append(q.messages, types.Message{
+		MessageId: aws.String(id), ReceiptHandle: aws.String(id),
+		Body: entry.MessageBody, MessageAttributes: entry.MessageAttributes,
+	})
+	return id
+}
+
+func (q *fifoQueue) receive() []types.Message {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.messages) == 0 || time.Now().Before(q.hiddenUntil) {
+		return nil
+	}
+	if !q.hiddenUntil.IsZero() && *q.messages[0].Body == string(placed(unwanted).Payload) {
+		q.messages, q.hiddenUntil = q.messages[1:], time.Time{}
+		return nil
+	}
+	q.hiddenUntil = time.Now().Add(3 * time.Second / consumerSpeed)
+	return q.messages[:1]
+}
+
+func (q *fifoQueue) remove(receipt string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.messages) > 0 && *q.messages[0].ReceiptHandle == receipt {
+		q.messages, q.hiddenUntil = q.messages[1:], time.Time{}
+	}
+}
+
+func (q *fifoQueue) length() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.messages)
+}
