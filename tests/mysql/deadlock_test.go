@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/gorm-outbox/outbox"
@@ -194,5 +195,27 @@ func TestADeadlockInsideConsumeOnceEndsTheTransaction(t *testing.T) {
 		})
 		require.Error(t, err)
 		require.Zero(t, rig.Count(t, db, "outbox_processed"))
+	})
+}
+
+// The comment of Enqueue states this limit.
+func TestCallsThatWaitForAKeyCanDeadlockWhenItsHolderRollsBack(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		db := open(t, database(t), nil)
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		round := 0
+		rig.Await(t, "a deadlock", func() bool {
+			round++
+			call, holder := []outbox.Message{rig.Keyed("x", "", fmt.Sprint(round))}, rig.Begin(t, db)
+			_, err := outbox.EnqueueAll(holder, call)
+			require.NoError(t, err)
+			var holding sync.WaitGroup
+			defer holding.Wait()
+			holding.Go(func() {
+				rig.Pass(200 * time.Millisecond)
+				holder.Rollback()
+			})
+			return atOnce(t, db, call, call) == 1
+		})
 	})
 }
