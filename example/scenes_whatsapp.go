@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/example/internal/fakemeta"
 )
 
 func (t *tour) tenants(ctx context.Context) error {
@@ -100,7 +101,8 @@ func (t *tour) report(ctx context.Context, record outbox.Record, status outbox.R
 	if err := same("messages for this phone", len(arrived), 1); err != nil {
 		return err
 	}
-	err := t.whatsapp.Report(ctx, t.webhook, webhookSecret, arrived[0], string(status))
+	webhook := fakemeta.Webhook{URL: t.webhook, Secret: webhookSecret}
+	err := webhook.Report(ctx, arrived[0], string(status), 0)
 	if err != nil {
 		return err
 	}
