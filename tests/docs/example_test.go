@@ -33,6 +33,26 @@ func TestExampleOnServers(t *testing.T) {
 	}
 }
 
+// TestChatOnServers runs the tests of example/chat, which use SQLite, on the servers as well.
+func TestChatOnServers(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "chat")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-o", program, "../../example/chat")
+	build.Env = append(os.Environ(), "GOWORK=")
+	out, err := build.CombinedOutput()
+	require.NoError(t, err, string(out))
+	for engine, database := range map[string]string{
+		"postgres": "-postgres=" + rig.CreateDatabase(t),
+		"mariadb":  "-mysql=" + rig.MariaDBDSN(t), "mysql": "-mysql=" + rig.MySQLDSN(t),
+	} {
+		t.Run(engine, func(t *testing.T) {
+			t.Parallel()
+			out, err := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=TestChat", database).CombinedOutput()
+			require.NoError(t, err, string(out))
+			require.Contains(t, string(out), "--- PASS: TestChat/")
+		})
+	}
+}
+
 // TestCommandOnServers runs the command's own tests, which use SQLite, on the servers as well.
 func TestCommandOnServers(t *testing.T) {
 	for engine, dsn := range map[string]string{
