@@ -11,6 +11,7 @@ import (
 	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 	"gorm.io/gorm/clause"
+	"gorm.io/plugin/dbresolver"
 )
 
 // Endpoint is a URL at which a shop receives webhooks.
@@ -61,13 +62,9 @@ func toEndpoints(tx *gorm.DB, m outbox.Message) ([]outbox.Message, error) {
 
 // endpointSecrets returns the secret for a webhook, or drops it if its endpoint has been removed.
 func endpointSecrets(db *gorm.DB, d outbox.Delivery) (secrets []string, err error) {
-	find := func(tx *gorm.DB) error {
-		return tx.Model(&Endpoint{}).Where("tenant_id = ? AND url = ?", d.TenantID, d.Recipient).
-			Pluck("secret", &secrets).Error
-	}
-	if err = find(db); err == nil && len(secrets) == 0 {
-		err = db.Transaction(find) // a replica may lag, and transactions use the primary
-	}
+	// A replica may not have the endpoint yet. Without dbresolver, leave out the clause.
+	err = db.Clauses(dbresolver.Write).Model(&Endpoint{}).
+		Where("tenant_id = ? AND url = ?", d.TenantID, d.Recipient).Pluck("secret", &secrets).Error
 	if err == nil && len(secrets) == 0 {
 		err = policy.Failure{Category: policy.CategorySuppressed, Code: "endpoint_removed"}
 	}
