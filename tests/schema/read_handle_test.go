@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
@@ -85,7 +86,9 @@ func TestAReadHandleUsesThePrimary(t *testing.T) {
 			require.HTTPBodyContains(t, handler.ServeHTTP, http.MethodGet, "/messages", nil, "receipt")
 		})
 		t.Run("Redact", func(t *testing.T) {
-			_, err := outbox.Redact(read, outbox.CancelOptions{Filter: outbox.Filter{Recipient: sent.Recipient}})
+			ctx, cancel := context.WithTimeout(t.Context(), rig.Patience)
+			defer cancel()
+			_, err := outbox.Redact(read.WithContext(ctx), outbox.CancelOptions{Filter: outbox.Filter{Recipient: sent.Recipient}})
 			require.NoError(t, err)
 			require.Empty(t, rig.Records(t, primary)[0].Recipient)
 		})
