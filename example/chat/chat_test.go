@@ -190,6 +190,7 @@ func storesOtherStatusesWithoutATemplate(b *bot) {
 	b.write("2")
 	b.await("the dead letters", func() bool { return b.chats("failed") == 3 })
 	require.EqualValues(b, 1, b.chats("read"))
+	require.EqualValues(b, 1, b.count("chats JOIN outbox ON outbox.id = outbox_id", "report_status = 'delivered'"))
 	require.EqualValues(b, 4, b.count("outbox", "recipient = ?", "+"+b.customer))
 }
 

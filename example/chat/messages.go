@@ -20,7 +20,8 @@ type Chat struct {
 func enqueueChat(tx *gorm.DB, m *Chat, request any) error {
 	receipt, err := outbox.Enqueue(tx, outbox.Message{
 		Topic: "chat", Recipient: m.Phone, Payload: request,
-		OrderingKey: fmt.Sprint("customer:", m.CustomerID), // keys outlast an erasure, so use an ID
+		// A phone number also works as the key, but would remain after you redact the message.
+		OrderingKey: fmt.Sprint("customer:", m.CustomerID),
 	})
 	if err != nil {
 		return err
@@ -37,7 +38,8 @@ func chatFailed(tx *gorm.DB, r outbox.Record) error {
 }
 
 func findChat(db *gorm.DB, m *Chat, providerID string) error {
-	return db.Take(m, "outbox_id IN (SELECT id FROM outbox WHERE external_id = ?)", providerID).Error
+	const sentAs = "outbox_id IN (SELECT id FROM outbox WHERE external_id = ?)"
+	return db.Take(m, sentAs, providerID).Error
 }
 
 // askToReply sends a template if the 24-hour window has closed, once a day for each customer.

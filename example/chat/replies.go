@@ -33,8 +33,8 @@ type reply struct {
 	}
 }
 
-// replies responds only after the commit, and with 500 after an error, so that Meta tries again.
-func replies(db *gorm.DB) http.HandlerFunc {
+// replyHandler responds only after the commit, and with 500 after an error, so that Meta retries.
+func replyHandler(db *gorm.DB) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var body struct {
 			Entry []struct{ Changes []struct{ Value event } }

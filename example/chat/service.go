@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log"
+	"log/slog"
 	"net/http"
 	"sync"
 	"time"
@@ -14,17 +15,18 @@ import (
 	"gorm.io/gorm"
 )
 
-// settings come from your Meta app. In production, baseURL is whatsapp.MetaURL.
+// settings come from your Meta app. baseURL ends with the API's version, as whatsapp.MetaURL does.
 type settings struct{ baseURL, numberID, token, appSecret, verifyToken string }
 
-// start delivers messages in the background. Mount the webhook for both GET and POST. Call stop
+// start delivers messages in the background. Mount its handler for both GET and POST. Call stop
 // before the process exits, or a message in flight is sent again.
-func start(db *gorm.DB, s settings) (webhook http.Handler, stop func()) {
+func start(db *gorm.DB, s settings) (_ http.Handler, stop func()) {
 	check(db.Use(outbox.Plugin{
 		Undelivered: map[string]func(*gorm.DB, outbox.Record) error{"chat": chatFailed},
 	}))
-	webhook, err := whatsapp.StatusHandler(whatsapp.StatusConfig{
-		DB: db, Secrets: []string{s.appSecret}, VerifyToken: s.verifyToken, Next: replies(db),
+	statuses, err := whatsapp.StatusHandler(whatsapp.StatusConfig{
+		DB: db, Secrets: []string{s.appSecret}, VerifyToken: s.verifyToken, Logger: slog.Default(),
+		Next: replyHandler(db), // or http.HandlerFunc(yourWebhook)
 	})
 	check(err)
 
@@ -50,7 +52,7 @@ func start(db *gorm.DB, s settings) (webhook http.Handler, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { check(processor.Run(ctx)) })
-	return webhook, func() { cancel(); running.Wait() }
+	return statuses, func() { cancel(); running.Wait() }
 }
 
 func chatContent(_ context.Context, d outbox.Delivery) (json.RawMessage, error) {
