@@ -84,6 +84,10 @@ func TestAReadHandleUsesThePrimary(t *testing.T) {
 			})
 			require.NoError(t, err)
 			require.HTTPBodyContains(t, handler.ServeHTTP, http.MethodGet, "/messages", nil, "receipt")
+			pause := httptest.NewRequest(http.MethodPost, "/pause", strings.NewReader("topic=email"))
+			pause.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			handler.ServeHTTP(httptest.NewRecorder(), pause)
+			require.EqualValues(t, 1, rig.Count(t, primary, "outbox_operations"))
 		})
 		t.Run("Redact", func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), rig.Patience)
