@@ -101,6 +101,7 @@ func TestAPauseDoesNotOutlastTheAssignment(t *testing.T) {
 			reassign(g)
 			fixed.Store(true)
 			g.awaitCommitted(offsets{0: end})
+			require.Len(t, g.calls.with("large"), int(end-1), "the records of the old assignment are dropped")
 		})
 	}
 }
