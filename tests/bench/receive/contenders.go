@@ -1,0 +1,163 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/ThreeDotsLabs/watermill"
+	wamqp "github.com/ThreeDotsLabs/watermill-amqp/v3/pkg/amqp"
+	wkafka "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/transports/amqp"
+	"github.com/gorm-outbox/outbox/transports/kafka"
+	"github.com/rabbitmq/amqp091-go"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// prefetch is the count that Receive and the loop of 0.15 use. Watermill's default is 1.
+const prefetch = 10
+
+// consume runs the job's contender until ctx is done.
+func (j job) consume(ctx context.Context, handler outbox.Transport) error {
+	switch {
+	case j.Contender == withWatermill:
+		return j.route(ctx, handler)
+	case j.Contender == oldLoop && j.RabbitMQ != "":
+		return j.loopOnRabbitMQ(ctx, handler)
+	case j.Contender == oldLoop:
+		return j.loopOnKafka(ctx, handler)
+	case j.RabbitMQ != "":
+		return amqp.Receive(ctx, amqp.ReceiveConfig{URL: j.RabbitMQ, Queue: j.Source}, handler)
+	}
+	cfg := kafka.ReceiveConfig{
+		Group: j.Group, Topics: []string{j.Source}, Options: []kgo.Opt{kgo.SeedBrokers(j.Kafka...)},
+	}
+	if j.Contender == receive12 {
+		cfg.Concurrency = 12
+	}
+	return kafka.Receive(ctx, cfg, handler)
+}
+
+// loopOnKafka is the loop of 0.15, except that it ends at a failure instead of retrying.
+func (j job) loopOnKafka(ctx context.Context, handler outbox.Transport) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(j.Kafka...), kgo.ConsumerGroup(j.Group),
+		kgo.ConsumeTopics(j.Source), kgo.AutoCommitMarks())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for {
+		fetches := client.PollRecords(ctx, 100)
+		if err := fetches.Err(); err != nil {
+			return unlessStopped(ctx, err)
+		}
+		for record := range fetches.RecordsAll() {
+			if err := try(ctx, handler, kafka.Delivery(record), time.Minute); err != nil {
+				return unlessStopped(ctx, err)
+			}
+			client.MarkCommitRecords(record)
+		}
+	}
+}
+
+// loopOnRabbitMQ is the loop of 0.15, except that it ends at a failure instead of retrying.
+func (j job) loopOnRabbitMQ(ctx context.Context, handler outbox.Transport) error {
+	conn, err := amqp091.Dial(j.RabbitMQ)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ch, err := conn.Channel()
+	if err != nil {
+		return err
+	}
+	if err := ch.Qos(prefetch, 0, false); err != nil {
+		return err
+	}
+	messages, err := ch.Consume(j.Source, "", false, false, false, false, nil)
+	for err == nil {
+		select {
+		case <-ctx.Done():
+			return nil
+		case msg, ok := <-messages:
+			if !ok {
+				return errors.New("the connection closed, or the broker cancelled the consumer")
+			}
+			if err = try(ctx, handler, amqp.Delivery(msg), 10*time.Second); err == nil {
+				err = msg.Ack(false)
+			}
+		}
+	}
+	return unlessStopped(ctx, err)
+}
+
+func try(
+	ctx context.Context, handler outbox.Transport, d outbox.Delivery, timeout time.Duration,
+) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer func() {
+		if value := recover(); value != nil {
+			err = fmt.Errorf("panic: %v", value)
+		}
+	}()
+	_, err = handler.Send(ctx, d)
+	return err
+}
+
+func unlessStopped(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// route runs Watermill's router without middleware. On Kafka, it handles all partitions at once.
+func (j job) route(ctx context.Context, handler outbox.Transport) error {
+	subscriber, err := j.subscriber()
+	if err != nil {
+		return err
+	}
+	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
+	if err != nil {
+		return err
+	}
+	router.AddNoPublisherHandler("warehouse", j.Source, subscriber, func(msg *message.Message) error {
+		_, err := handler.Send(msg.Context(), outbox.Delivery{
+			MessageID: msg.Metadata[kafka.HeaderMessageID], Topic: eventTopic, Type: eventType,
+			Payload: []byte(msg.Payload), Headers: msg.Metadata, Attempt: 1,
+		})
+		return err
+	})
+	return router.Run(ctx)
+}
+
+func (j job) subscriber() (message.Subscriber, error) {
+	if j.RabbitMQ != "" {
+		cfg := wamqp.NewDurableQueueConfig(j.RabbitMQ)
+		cfg.Queue.Arguments, cfg.Consume.Qos.PrefetchCount = quorum, prefetch
+		cfg.Marshaler = unmarshaler{}
+		return wamqp.NewSubscriber(cfg, watermill.NopLogger{})
+	}
+	cfg := wkafka.DefaultSaramaSubscriberConfig()
+	cfg.Version, cfg.Consumer.Offsets.Initial = sarama.MaxVersion, sarama.OffsetOldest
+	return wkafka.NewSubscriber(wkafka.SubscriberConfig{
+		Brokers: j.Kafka, ConsumerGroup: j.Group, OverwriteSaramaConfig: cfg,
+		Unmarshaler: wkafka.DefaultMarshaler{},
+	}, watermill.NopLogger{})
+}
+
+// unmarshaler passes on a message's ID, which Watermill's default would drop, under the same name
+// as on Kafka.
+type unmarshaler struct{ wamqp.DefaultMarshaler }
+
+// Unmarshal converts a message from RabbitMQ.
+func (unmarshaler) Unmarshal(d amqp091.Delivery) (*message.Message, error) {
+	msg := message.NewMessage(d.MessageId, d.Body)
+	msg.Metadata.Set(kafka.HeaderMessageID, d.MessageId)
+	return msg, nil
+}
