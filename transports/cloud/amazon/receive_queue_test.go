@@ -69,11 +69,12 @@ func (q *fifo) Write(line []byte) (n int, err error) {
 func (q *fifo) Do(r *http.Request) (*http.Response, error) {
 	var in struct {
 		ReceiptHandle                      string
-		VisibilityTimeout, WaitTimeSeconds time.Duration // in seconds
+		VisibilityTimeout, WaitTimeSeconds int
 	}
 	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 		return nil, err
 	}
+	hidden, wait := time.Duration(in.VisibilityTimeout)*time.Second, time.Duration(in.WaitTimeSeconds)*time.Second
 	w, out := httptest.NewRecorder(), map[string]any{}
 	var refusal string
 	q.locked(func() { refusal = q.refusal })
@@ -85,19 +86,19 @@ func (q *fifo) Do(r *http.Request) (*http.Response, error) {
 	case action == "GetQueueAttributes":
 		out["Attributes"] = map[string]string{"VisibilityTimeout": fmt.Sprint(q.visibility.Seconds()), "RedrivePolicy": "{}"}
 	case action == "ReceiveMessage":
-		for end := time.Now().Add(in.WaitTimeSeconds * time.Second); len(out) == 0 && time.Now().Before(end); {
+		for end := time.Now().Add(wait); len(out) == 0 && time.Now().Before(end); {
 			time.Sleep(100 * time.Millisecond)
 			if err := r.Context().Err(); err != nil {
 				return nil, err
 			}
-			q.locked(func() { q.receive(in.VisibilityTimeout*time.Second, out) })
+			q.locked(func() { q.receive(hidden, out) })
 		}
 	case action == "DeleteMessage":
 		q.locked(func() { q.messages = slices.DeleteFunc(q.messages, named) })
 	case action == "ChangeMessageVisibility":
 		q.locked(func() {
 			if i := slices.IndexFunc(q.messages, named); i >= 0 {
-				q.messages[i].visible = time.Now().Add(in.VisibilityTimeout * time.Second)
+				q.messages[i].visible = time.Now().Add(hidden)
 			}
 		})
 	}
