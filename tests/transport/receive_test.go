@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/proxy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/gorm-outbox/outbox/transports/receive"
 	"github.com/gorm-outbox/outbox/transports/wire"
@@ -163,6 +164,30 @@ func TestReceive_ASecondDatabaseThatIsDownIsAnOutage(t *testing.T) {
 		r.requireOutage()
 		r.requireOneReservation()
 	})
+}
+
+// The server accepts connections and never responds, and the handler does not use Consume.
+func TestReceive_ADatabaseThatHangsIsAnOutage(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	silent, err := proxy.New(r.Addr())
+	require.NoError(t, err)
+	defer silent.Close()
+	db := r.Open(rig.Through(silent.Addr()))
+	pool, err := db.DB()
+	require.NoError(t, err)
+	pool.SetMaxIdleConns(0)
+	silent.SwallowReplies(true)
+
+	var log strings.Builder
+	cfg := receive.Config{Timeout: time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	require.NoError(t, receive.Handle(t.Context(), cfg, outbox.TransportFunc(func(ctx context.Context, _ outbox.Delivery) (string, error) {
+		if log.Len() > 0 {
+			return "", nil
+		}
+		return "", db.WithContext(ctx).Transaction(func(*gorm.DB) error { return nil })
+	}), outbox.Delivery{}))
+	require.Contains(t, log.String(), waits)
 }
 
 // These would wait forever if they counted as an outage, or be lost if they counted as a rejection.
