@@ -59,7 +59,7 @@ var workloads = []workload{
 
 var (
 	names    = flag.String("workloads", "kafka-10ms,kafka,rabbitmq,kafka-150", "what to measure")
-	runs     = flag.Int("runs", 5, "measurements of each contender, except in kafka-150")
+	runs     = flag.Int("runs", 7, "measurements of each contender, except in kafka-150")
 	duration = flag.Duration("duration", 2*time.Second, "how long a measurement takes")
 	size     = flag.Float64("size", 1, "a factor for the number of events in each backlog")
 	batch    = flag.Int("batch", 1000, "events that Kafka's producer sends at once")
