@@ -47,7 +47,8 @@ func (s *streak) accept(began time.Time) {
 }
 
 // reject adds a rejected attempt that started at began. It reports whether the message should be
-// retried, because the provider seems to reject every message.
+// retried, because the provider seems to reject every message. On the last attempt, a rejection is
+// always final.
 //
 // If the provider has worked since it rejected this message in the same way, the message is at
 // fault, and adds nothing to the streak. Otherwise a list of bad recipients would look like an
