@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -127,7 +128,7 @@ func (p *Page) OpenIn(row, name string) *Page {
 	p.Settle()
 	ctx, cancel := context.WithTimeout(p.ctx, stepTimeout)
 	defer cancel()
-	opened := chromedp.WaitNewTarget(ctx, func(info *target.Info) bool { return strings.HasPrefix(info.URL, "http") })
+	opened := p.nextTab(ctx)
 	p.do("click "+name+" of "+row, chromedp.Click(inRow(row, name), chromedp.NodeVisible))
 	select {
 	case id := <-opened:
@@ -142,6 +143,21 @@ func (p *Page) OpenIn(row, name string) *Page {
 		require.FailNow(p, "no tab was opened by "+name+" of "+row)
 		return nil
 	}
+}
+
+// nextTab returns a channel that receives the next tab that this page opens, once it has a URL.
+// Chromium tells each page about all tabs, even those with other cookies, and again whenever one
+// changes. WaitNewTarget takes any of them that has an opener and is not attached yet.
+func (p *Page) nextTab(ctx context.Context) <-chan target.ID {
+	p.Helper()
+	earlier, err := chromedp.Targets(ctx)
+	require.NoError(p, err, "list the tabs")
+	self := chromedp.FromContext(ctx).Target.TargetID
+	return chromedp.WaitNewTarget(ctx, func(tab *target.Info) bool {
+		same := func(other *target.Info) bool { return other.TargetID == tab.TargetID }
+		return tab.OpenerID == self && !slices.ContainsFunc(earlier, same) &&
+			strings.HasPrefix(tab.URL, "http")
+	})
 }
 
 // Close closes a tab that OpenIn has returned. The test fails if its console has warnings or errors.
