@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -190,6 +191,49 @@ func TestReceive_ADatabaseThatHangsIsAnOutage(t *testing.T) {
 	require.Contains(t, log.String(), waits)
 }
 
+// The handler begins its own transaction, so only the error reveals the outage.
+func TestReceive_AClosedDatabaseIsAnOutage(t *testing.T) {
+	admin := rig.New(t).DB
+	receiveTest(t, func(r *receiving) {
+		alter := "ALTER DATABASE " + rig.Scalar[string](r, r.DB, "SELECT current_database()")
+		db := r.Open()
+		pool, err := db.DB()
+		require.NoError(r, err)
+		pool.SetMaxIdleConns(0)
+		rig.Exec(r, admin, alter+" ALLOW_CONNECTIONS false")
+		r.handle(outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+			return "", db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+				_, err := outbox.ConsumeOnce(tx, "warehouse", d.MessageID, insertReservation)
+				return err
+			})
+		}), func() { rig.Exec(r, admin, alter+" ALLOW_CONNECTIONS true") })
+		r.requireOutage()
+		r.requireOneReservation()
+	})
+}
+
+func TestReceive_AFullSQLiteDatabaseIsAnOutage(t *testing.T) {
+	db := rig.OpenSQLite(t, gorm.Config{})
+	full := db.Connection(func(conn *gorm.DB) error {
+		rig.Exec(t, conn, "PRAGMA max_page_count = 1")
+		return conn.Exec("CREATE TABLE reservations (id int)").Error
+	})
+	require.ErrorContains(t, full, "full")
+	synctest.Test(t, func(t *testing.T) {
+		r := &receiving{Rig: &rig.Rig{TB: t}}
+		r.handle(outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+			return "", full
+		}), func() { full = nil })
+		r.requireOutage()
+	})
+}
+
+// statusError has the method of SQLite's errors, for which 13 is a full disk.
+type statusError int
+
+func (statusError) Error() string { return "private" }
+func (s statusError) Code() int   { return int(s) }
+
 // These would wait forever if they counted as an outage, or be lost if they counted as a rejection.
 func TestReceive_TheFaultsOfOneEventUseItsAttempts(t *testing.T) {
 	for name, fail := range map[string]func(ctx context.Context, db *gorm.DB, d outbox.Delivery) error{
@@ -204,6 +248,9 @@ func TestReceive_TheFaultsOfOneEventUseItsAttempts(t *testing.T) {
 		"after an existing inbox row": func(ctx context.Context, db *gorm.DB, d outbox.Delivery) error {
 			_, err := consuming(db, insertReservation).Send(ctx, d)
 			return errors.Join(err, errors.New("private"))
+		},
+		"an error with a code of its own": func(context.Context, *gorm.DB, outbox.Delivery) error {
+			return statusError(13)
 		},
 		"the handler's own decoding": func(context.Context, *gorm.DB, outbox.Delivery) error {
 			return policy.Failure{Category: policy.CategoryPayload}
