@@ -32,11 +32,17 @@ type fifo struct {
 	visibility  time.Duration
 	maxReceives int
 
-	mu       sync.Mutex
-	refusal  string // the error of every request, unless it is empty
-	messages []*stored
-	dead     []string
-	log      strings.Builder
+	mu        sync.Mutex
+	refusal   string // the error of every request, unless it is empty
+	messages  []*stored
+	abandoned []poll // Amazon continues a poll that its client has left
+	dead      []string
+	log       strings.Builder
+}
+
+type poll struct {
+	end    time.Time
+	hidden time.Duration
 }
 
 type stored struct {
@@ -89,9 +95,13 @@ func (q *fifo) Do(r *http.Request) (*http.Response, error) {
 		for end := time.Now().Add(wait); len(out) == 0 && time.Now().Before(end); {
 			time.Sleep(100 * time.Millisecond)
 			if err := r.Context().Err(); err != nil {
+				q.locked(func() { q.abandoned = append(q.abandoned, poll{end, hidden}) })
 				return nil, err
 			}
-			q.locked(func() { q.receive(hidden, out) })
+			q.locked(func() {
+				q.abandoned = slices.DeleteFunc(q.abandoned, q.continuePoll) // they have waited longer
+				q.receive(hidden, out)
+			})
 		}
 	case action == "DeleteMessage":
 		q.locked(func() { q.messages = slices.DeleteFunc(q.messages, named) })
@@ -104,6 +114,17 @@ func (q *fifo) Do(r *http.Request) (*http.Response, error) {
 	}
 	err := json.NewEncoder(w).Encode(out)
 	return w.Result(), err
+}
+
+// continuePoll gives a message to a poll whose response nobody reads, and reports whether the poll
+// has ended.
+func (q *fifo) continuePoll(p poll) bool {
+	if time.Now().After(p.end) {
+		return true
+	}
+	lost := map[string]any{}
+	q.receive(p.hidden, lost)
+	return len(lost) > 0
 }
 
 // receive adds the first message that is visible and the oldest of its group to a response.
@@ -227,13 +248,13 @@ func TestAStopDeadLettersNothing(t *testing.T) {
 		"a handler is interrupted": {0, func(ctx context.Context, _ string) error {
 			<-ctx.Done()
 			return ctx.Err()
-		}, 2},
-		"a message waits beside idle workers": {0, func(context.Context, string) error { return driver.ErrBadConn }, 2},
+		}, 3}, // an abandoned poll takes the second receive
+		"a message waits beside idle workers": {0, func(context.Context, string) error { return driver.ErrBadConn }, 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			q := &fifo{maxReceives: c.maxReceives}
 			time.AfterFunc(c.arrives, func() { q.add("a1") })
-			handled := append(q.run(t, stop, 10, c.handle), q.run(t, stop, 1, succeeds)...)
+			handled := append(q.run(t, stop, 10, c.handle), q.run(t, time.Minute, 1, succeeds)...)
 			require.Equal(t, []string{"a1"}, handled, name)
 			require.Empty(t, q.dead, name)
 			require.Empty(t, q.messages, name)
