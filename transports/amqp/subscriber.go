@@ -41,7 +41,11 @@ func (s *subscriber) run(ctx context.Context) {
 // consume handles messages until its connection fails or ctx is done. It does not use the client's
 // recovery, with which a late acknowledgment can apply to another message.
 func (s *subscriber) consume(ctx context.Context) error {
-	conn, err := s.publisher.cfg.dial(ctx)
+	// If a firewall drops the packets, the system would report one failure in two minutes. The extra
+	// second lets a silent handshake fail with its own error.
+	dialing, cancel := context.WithTimeout(ctx, handshakeLimit+time.Second)
+	conn, err := s.publisher.cfg.dial(dialing)
+	cancel()
 	if err != nil {
 		return err
 	}
