@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/observe"
 	"github.com/gorm-outbox/outbox/transports/amqp"
 	"github.com/stretchr/testify/require"
 )
@@ -25,11 +26,11 @@ func dropping(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// Linux itself would keep dialing for twice as long as awaitLog waits.
 func TestReceiveReportsAnAddressThatDropsPackets(t *testing.T) {
 	t.Parallel()
 	c := newConsumer(t)
-	c.start(amqp.ReceiveConfig{URL: c.broker.url(dropping(t))}, rejectBad)
-	c.awaitLog("outbox: not receiving")
-	require.Regexp(t, "dial tcp .* timeout", c.logged())
+	failures := &brokerFailures{Consumer: observe.Unwrap(observe.Instrument{})}
+	c.start(amqp.ReceiveConfig{URL: c.broker.url(dropping(t)), Instrument: observe.Wrap(failures)}, rejectBad)
+	eventually(t, func() bool { return failures.Load() > 0 })
+	require.Regexp(t, "outbox: not receiving.*still connecting", c.logged())
 }

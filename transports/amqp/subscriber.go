@@ -12,7 +12,10 @@ import (
 	client "github.com/rabbitmq/amqp091-go"
 )
 
-var errConsumerEnded = errors.New("the connection closed, or the broker cancelled the consumer")
+var (
+	errConsumerEnded   = errors.New("the connection closed, or the broker cancelled the consumer")
+	errStillConnecting = errors.New("the broker's address does not respond; still connecting")
+)
 
 // subscriber consumes one queue for [Receive]. This file has its connections and its workers,
 // queues.go declares what it needs, and deadletter.go moves the messages that it gives up.
@@ -41,11 +44,7 @@ func (s *subscriber) run(ctx context.Context) {
 // consume handles messages until its connection fails or ctx is done. It does not use the client's
 // recovery, with which a late acknowledgment can apply to another message.
 func (s *subscriber) consume(ctx context.Context) error {
-	// If a firewall drops the packets, the system would report one failure in two minutes. The extra
-	// second lets a silent handshake fail with its own error.
-	dialing, cancel := context.WithTimeout(ctx, handshakeLimit+time.Second)
-	conn, err := s.publisher.cfg.dial(dialing)
-	cancel()
+	conn, err := s.connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,6 +73,18 @@ func (s *subscriber) consume(ctx context.Context) error {
 	close(dead)
 	moving.Wait()
 	return context.Cause(subscribed)
+}
+
+// connect opens a connection, and reports a failure for as long as that takes too long. If a
+// firewall drops the packets, the system gives up only after two minutes, which is too rare for an
+// alert. A deadline would shut out a client whose name lookups are slow.
+func (s *subscriber) connect(ctx context.Context) (*client.Connection, error) {
+	stop := receiver.KeepAlive(handshakeLimit+time.Second, func() {
+		s.Logger.ErrorContext(ctx, "outbox: not receiving", "error", errStillConnecting)
+		s.Observer.BrokerFailed()
+	})
+	defer stop()
+	return s.publisher.cfg.dial(ctx)
 }
 
 // subscribe declares what is missing, and starts to consume. closed reports why the broker or the
