@@ -32,6 +32,7 @@ type job struct {
 	Contender, DSN         string
 	Kafka                  []string // the brokers, or
 	RabbitMQ               string   // the URL
+	Proxy                  string   // the address through which Kafka is reached, if it is far away
 	Source, Group          string   // the topic or queue, and Kafka's consumer group
 	Work, WarmUp, Duration time.Duration
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -12,13 +13,16 @@ import (
 	wkafka "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/oteloutbox"
 	"github.com/gorm-outbox/outbox/transports/amqp"
 	"github.com/gorm-outbox/outbox/transports/kafka"
 	"github.com/rabbitmq/amqp091-go"
 	"github.com/twmb/franz-go/pkg/kgo"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// prefetch is the count that Receive and the loop of 0.15 use. Watermill's default is 1.
+// prefetch is the count that Receive and the plain loop use. Watermill's default is 1.
 const prefetch = 10
 
 // consume runs the job's contender until ctx is done.
@@ -26,9 +30,9 @@ func (j job) consume(ctx context.Context, handler outbox.Transport) error {
 	switch {
 	case j.Contender == withWatermill:
 		return j.route(ctx, handler)
-	case j.Contender == oldLoop && j.RabbitMQ != "":
+	case j.Contender == plainLoop && j.RabbitMQ != "":
 		return j.loopOnRabbitMQ(ctx, handler)
-	case j.Contender == oldLoop:
+	case j.Contender == plainLoop:
 		return j.loopOnKafka(ctx, handler)
 	case j.RabbitMQ != "":
 		return amqp.Receive(ctx, amqp.ReceiveConfig{URL: j.RabbitMQ, Queue: j.Source}, handler)
@@ -36,13 +40,37 @@ func (j job) consume(ctx context.Context, handler outbox.Transport) error {
 	cfg := kafka.ReceiveConfig{
 		Group: j.Group, Topics: []string{j.Source}, Options: []kgo.Opt{kgo.SeedBrokers(j.Kafka...)},
 	}
-	if j.Contender == receive12 {
+	if j.Proxy != "" {
+		cfg.Options = append(cfg.Options, kgo.Dialer(detour(j.Proxy).DialContext))
+	}
+	switch j.Contender {
+	case receive12:
 		cfg.Concurrency = 12
+	case instrumented:
+		tel, err := oteloutbox.New(oteloutbox.Options{
+			TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSampler(sdktrace.NeverSample())),
+			MeterProvider:  sdkmetric.NewMeterProvider(sdkmetric.WithReader(sdkmetric.NewManualReader())),
+		})
+		if err != nil {
+			return err
+		}
+		cfg.Instrument = tel.Consumer("warehouse")
 	}
 	return kafka.Receive(ctx, cfg, handler)
 }
 
-// loopOnKafka is the loop of 0.15, except that it ends at a failure instead of retrying.
+// detour is the address of a proxy. Clients must dial it whatever address the broker advertises.
+type detour string
+
+// DialContext connects to the proxy.
+func (d detour) DialContext(ctx context.Context, network, _ string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, network, string(d))
+}
+
+// Dial connects to the proxy.
+func (d detour) Dial(network, _ string) (net.Conn, error) { return net.Dial(network, string(d)) }
+
+// loopOnKafka is a plain loop, which ends at a failure instead of retrying.
 func (j job) loopOnKafka(ctx context.Context, handler outbox.Transport) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(j.Kafka...), kgo.ConsumerGroup(j.Group),
 		kgo.ConsumeTopics(j.Source), kgo.AutoCommitMarks())
@@ -64,7 +92,7 @@ func (j job) loopOnKafka(ctx context.Context, handler outbox.Transport) error {
 	}
 }
 
-// loopOnRabbitMQ is the loop of 0.15, except that it ends at a failure instead of retrying.
+// loopOnRabbitMQ is a plain loop, which ends at a failure instead of retrying.
 func (j job) loopOnRabbitMQ(ctx context.Context, handler outbox.Transport) error {
 	conn, err := amqp091.Dial(j.RabbitMQ)
 	if err != nil {
@@ -145,6 +173,9 @@ func (j job) subscriber() (message.Subscriber, error) {
 	}
 	cfg := wkafka.DefaultSaramaSubscriberConfig()
 	cfg.Version, cfg.Consumer.Offsets.Initial = sarama.MaxVersion, sarama.OffsetOldest
+	if j.Proxy != "" {
+		cfg.Net.Proxy.Enable, cfg.Net.Proxy.Dialer = true, detour(j.Proxy)
+	}
 	return wkafka.NewSubscriber(wkafka.SubscriberConfig{
 		Brokers: j.Kafka, ConsumerGroup: j.Group, OverwriteSaramaConfig: cfg,
 		Unmarshaler: wkafka.DefaultMarshaler{},

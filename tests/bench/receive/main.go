@@ -1,5 +1,5 @@
-// Command receive compares Receive with Watermill's subscribers and with the loops that 0.15
-// printed. Run it with make bench-receive. The README of tests/bench describes the method.
+// Command receive compares Receive with Watermill's subscribers and with plain loops. Run it with
+// make bench-receive. The README of tests/bench describes the method.
 package main
 
 import (
@@ -19,9 +19,10 @@ import (
 
 // The contenders.
 const (
-	receive1      = "receive-1"  // with the default Concurrency
-	receive12     = "receive-12" // with a Concurrency of 12
-	oldLoop       = "loop-0.15"
+	receive1      = "receive-1"    // with the default Concurrency
+	receive12     = "receive-12"   // with a Concurrency of 12
+	instrumented  = "receive-otel" // like receive1, with an Instrument that samples no trace
+	plainLoop     = "loop"
 	withWatermill = "watermill"
 )
 
@@ -31,9 +32,11 @@ type workload struct {
 	rabbitMQ   bool
 	partitions int // 1 for a queue
 	events     int
+	largeSize  int           // in bytes, if the events are large; each is then a batch of its own
+	roundTrip  time.Duration // to Kafka
 	work       time.Duration
 	warmUp     time.Duration // from the first event on
-	once       bool          // regardless of -runs
+	maxRuns    int           // if positive, it limits -runs
 	contenders []string
 }
 
@@ -43,23 +46,29 @@ var workloads = []workload{
 		warmUp: time.Second, contenders: []string{receive1, receive12, withWatermill},
 	},
 	{
+		name: "kafka-far", partitions: 12, events: 12_000, largeSize: 10_000,
+		roundTrip: 20 * time.Millisecond, work: 10 * time.Millisecond,
+		warmUp: 3 * time.Second, contenders: []string{receive12, withWatermill},
+	},
+	{
 		name: "kafka", partitions: 12, events: 100_000, warmUp: time.Second,
-		contenders: []string{receive1, oldLoop, receive12, withWatermill},
+		contenders: []string{receive1, instrumented, plainLoop, receive12, withWatermill},
 	},
 	{
 		name: "rabbitmq", rabbitMQ: true, partitions: 1, events: 10_000, warmUp: time.Second,
-		contenders: []string{receive1, oldLoop, withWatermill},
+		contenders: []string{receive1, plainLoop, withWatermill},
 	},
 	{
-		// Memory keeps growing for a while, but varies little between runs.
-		name: "kafka-150", partitions: 150, events: 1_000_000, once: true,
-		warmUp: 20 * time.Second, contenders: []string{receive1, oldLoop, withWatermill},
+		// Memory keeps growing for a while, so each run is long.
+		name: "kafka-150", partitions: 150, events: 1_000_000, maxRuns: 5,
+		warmUp: 20 * time.Second, contenders: []string{receive1, plainLoop, withWatermill},
 	},
 }
 
 var (
-	names    = flag.String("workloads", "kafka-10ms,kafka,rabbitmq,kafka-150", "what to measure")
-	runs     = flag.Int("runs", 7, "measurements of each contender, except in kafka-150")
+	names = flag.String("workloads", "kafka-10ms,kafka-far,kafka,rabbitmq,kafka-150",
+		"what to measure")
+	runs     = flag.Int("runs", 7, "measurements of each contender; at most 5 in kafka-150")
 	duration = flag.Duration("duration", 2*time.Second, "how long a measurement takes")
 	size     = flag.Float64("size", 1, "a factor for the number of events in each backlog")
 	batch    = flag.Int("batch", 1000, "events that Kafka's producer sends at once")
@@ -102,7 +111,7 @@ func compare(ctx context.Context) error {
 	var samples report.Samples
 	for run := range *runs {
 		for _, w := range chosen {
-			if w.once && run > 0 {
+			if w.maxRuns > 0 && run >= w.maxRuns {
 				continue
 			}
 			for turn := range w.contenders {

@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"time"
+
+	"github.com/gorm-outbox/outbox/tests/internal/proxy"
 )
 
 // effects counts the rows, the events that have one, and the events that should have one: in each
@@ -35,6 +37,16 @@ func (s *servers) measure(
 		}
 	} else {
 		j.Kafka = s.kafka.Addrs()
+	}
+	if w.roundTrip > 0 {
+		far, err := proxy.New(j.Kafka[0])
+		if err != nil {
+			return nil, err
+		}
+		defer far.Close()
+		// Delay would also hold up each chunk of a response, which limits the bandwidth.
+		far.OnClient(func([]byte) { time.Sleep(w.roundTrip) })
+		j.Proxy = far.Addr()
 	}
 	if j.DSN, err = s.postgres.CreateDatabase(ctx, j.Group); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"strconv"
@@ -103,8 +104,13 @@ func (s *servers) fillTopic(ctx context.Context, w workload) error {
 	if err != nil {
 		return err
 	}
-	client, err := s.kafka.Client(
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(*batch))
+	options := []kgo.Opt{
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(*batch),
+	}
+	if w.largeSize > 0 { // Kafka returns whole batches, so large ones would hide small fetches
+		options = append(options, kgo.ProducerBatchMaxBytes(int32(w.largeSize*3/2)))
+	}
+	client, err := s.kafka.Client(options...)
 	if err != nil {
 		return err
 	}
@@ -114,7 +120,7 @@ func (s *servers) fillTopic(ctx context.Context, w workload) error {
 		for n := first; n < min(first+*batch, w.events); n++ {
 			records = append(records, &kgo.Record{
 				Topic: w.name, Partition: int32(n % w.partitions),
-				Key: []byte("order:" + strconv.Itoa(n)), Value: contender.Payload(n),
+				Key: []byte("order:" + strconv.Itoa(n)), Value: w.payload(n),
 				Headers: []kgo.RecordHeader{
 					{Key: "content-type", Value: []byte("application/json")},
 					{Key: kafka.HeaderMessageID, Value: []byte(uuid.NewString())},
@@ -128,6 +134,16 @@ func (s *servers) fillTopic(ctx context.Context, w workload) error {
 		}
 	}
 	return nil
+}
+
+// payload returns that of event n. A large one is random, so that it does not compress.
+func (w workload) payload(n int) []byte {
+	if w.largeSize == 0 {
+		return contender.Payload(n)
+	}
+	note := make([]byte, w.largeSize/2)
+	_, _ = rand.Read(note) // never fails
+	return fmt.Appendf(nil, `{"n":%d,"note":"%x"}`, n, note)
 }
 
 // fillQueue replaces the queue with one that has messages like those of amqp.Transport.
