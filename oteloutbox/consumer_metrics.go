@@ -69,7 +69,8 @@ func (c *consumers) observeGroup(o metric.Observer, g *group) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for outcome, n := range g.events {
-		o.ObserveInt64(c.events, n, metric.WithAttributes(g.name, outcomeKey.String(string(outcome))))
+		key := outcomeKey.String(string(outcome))
+		o.ObserveInt64(c.events, n, metric.WithAttributes(g.name, key))
 	}
 	o.ObserveInt64(c.errors, g.errors, metric.WithAttributes(g.name))
 	// The absence of the age shows that a consumer is down. receive.Handle reports no start.

@@ -81,7 +81,7 @@ func (s *subscriber) consume(ctx context.Context) error {
 func (s *subscriber) connect(ctx context.Context) (*client.Connection, error) {
 	stop := receiver.KeepAlive(handshakeLimit+time.Second, func() {
 		s.Logger.ErrorContext(ctx, "outbox: not receiving", "error", errStillConnecting)
-		s.Observer.BrokerFailed()
+		s.Observer().BrokerFailed()
 	})
 	defer stop()
 	return s.publisher.cfg.dial(ctx)

@@ -1,13 +1,12 @@
 package kafka
 
 import (
-	"log/slog"
 	"net"
 	"strconv"
 	"sync/atomic"
 	"time"
 
-	"github.com/gorm-outbox/outbox/internal/observe"
+	"github.com/gorm-outbox/outbox/transports/internal/receiver"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -18,8 +17,7 @@ const quietSeconds = 10
 
 // watcher has the client's hooks that reveal the failures which a poll does not return.
 type watcher struct {
-	observer observe.Consumer
-	log      *slog.Logger
+	receiver *receiver.Receiver[*kgo.Record]
 	client   *kgo.Client
 
 	quietUntil atomic.Int64 // in Unix seconds
@@ -40,10 +38,10 @@ func (w *watcher) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, conn ne
 	if w.client.Context().Err() != nil { // closing the client has interrupted it
 		return
 	}
-	w.observer.BrokerFailed()
+	w.receiver.Observer().BrokerFailed()
 	until := w.quietUntil.Load()
 	if conn != nil && now >= until && w.quietUntil.CompareAndSwap(until, now+quietSeconds) {
-		clientLogger{w.log}.Log(kgo.LogLevelWarn,
+		clientLogger{w.receiver.Logger}.Log(kgo.LogLevelWarn,
 			"connected, but the handshake failed; check the port, TLS and SASL",
 			"addr", net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), "err", err)
 	}
@@ -54,6 +52,6 @@ func (w *watcher) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, conn ne
 // minute.
 func (w *watcher) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, _ kgo.BrokerE2E) {
 	if key == kmsg.FindCoordinator.Int16() && w.searched.Swap(true) {
-		w.observer.BrokerFailed()
+		w.receiver.Observer().BrokerFailed()
 	}
 }
