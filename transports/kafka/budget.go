@@ -25,6 +25,8 @@ const fetchesPerShare = 16
 type budget struct {
 	busy atomic.Int32 // the number of partitions that have unfinished records
 	size atomic.Int64 // of those records
+
+	progressed atomic.Bool // a record was finished since the last call of fetch
 }
 
 // share returns the size up to which any partition fetches. Stuck partitions count as busy, or each
@@ -38,12 +40,17 @@ func (b *budget) limit(bytesPerSecond float64) int {
 	return max(int(b.share()), int(ahead))
 }
 
-// fetch returns the limit for one response. Kafka exceeds it to return one whole batch. A limit for
-// each partition would not do, because a fetch session remembers the old one. Each response takes a
-// round trip, so the limit is low only when memory is short.
+// fetch returns the limit for the next response. Kafka exceeds it to return one whole batch. A
+// limit for each partition would not do, because a fetch session remembers the old one.
+//
+// Each response takes a round trip, so the limit is high while there is room. If no record was
+// finished during the last one, as in an outage, a large response would only fill the memory.
 func (b *budget) fetch() int32 {
-	room := min(roomBytes-b.size.Load(), sharedBytes)
-	return int32(max(int64(b.share()), room)) / fetchesPerShare
+	size := int64(b.share())
+	if b.progressed.Swap(false) {
+		size = max(size, min(roomBytes-b.size.Load(), sharedBytes))
+	}
+	return int32(size) / fetchesPerShare
 }
 
 // pace measures how fast a partition finishes its records. It keeps its value while the partition

@@ -41,11 +41,14 @@ func TestOnlyAWorkingPartitionExceedsItsShareAndOnlyWhileThereIsRoom(t *testing.
 			all = append(all, quick())
 		}
 		require.True(t, all[len(all)-1].paused, "there is no room")
+		shared.progressed.Store(true)
 		require.EqualValues(t, minShare/fetchesPerShare, shared.fetch())
 		for _, p := range all {
 			p.resize(-p.size)
 		}
+		shared.progressed.Store(true)
 		require.EqualValues(t, maxFetch, shared.fetch())
+		require.EqualValues(t, minShare/fetchesPerShare, shared.fetch(), "no record was finished since")
 		require.Zero(t, shared.size.Load())
 	})
 }
