@@ -46,7 +46,8 @@ func newContract(t *testing.T) (outbox.Transport, *transporttest.Provider) {
 		Batch: &transporttest.BatchFaults{
 			Copies: func(d outbox.Delivery) (n int) {
 				for _, c := range p.got() {
-					if d.Recipient != "nobody@example.test" {
+					refused := strings.Contains(c.body, nobody)
+					if d.Recipient != "nobody@example.test" && !refused {
 						n += strings.Count(c.body, d.Reference())
 					}
 				}
@@ -59,16 +60,7 @@ func newContract(t *testing.T) (outbox.Transport, *transporttest.Provider) {
 				d.Recipient = "nobody@example.test"
 				p.behave(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"data":[{"id":"1"},`)) })
 			},
-			Refuse: func(d *outbox.Delivery) {
-				d.Recipient = "nobody@example.test"
-				p.behave(func(w http.ResponseWriter, r *http.Request) {
-					if calls := p.got(); r.URL.Path != "/emails" {
-						p.accept(w, calls[len(calls)-1])
-						return
-					}
-					refuse(http.StatusUnprocessableEntity, "invalid_parameter")(w, r)
-				})
-			},
+			Refuse: func(d *outbox.Delivery) { d.Recipient = nobody },
 		},
 		Keys: func() []string {
 			var keys []string

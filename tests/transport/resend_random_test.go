@@ -1,0 +1,176 @@
+package transport
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptrace"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/testresend"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/require"
+)
+
+// A seed fixes the emails, the account's rules and the faults, but not the interleaving, so a
+// failure may need -count.
+func TestRefusedBatchesLoseNothingUnderRandomFaults(t *testing.T) {
+	seeds := uint64(60)
+	if testing.Short() {
+		seeds = 15
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			random := rand.New(rand.NewPCG(seed, 0))
+			rules := testresend.Rules{
+				PerSecond:      []int{2, 10}[random.IntN(2)],
+				ValidatesFirst: random.IntN(2) == 0, RefusalUsesKey: random.IntN(2) == 0,
+			}
+			inMailing(t, rules, func(m *mailing) {
+				n, types := 5+random.IntN(20), map[int]string{}
+				for range 1 + random.IntN(3) {
+					at := []int{0, random.IntN(n)}[min(random.IntN(3), 1)] // the first place is the hardest
+					types[at] = []string{malformedEmail, forbiddenEmail}[random.IntN(3)/2]
+				}
+				m.enqueue(n, types)
+				f := &mailFaults{mailing: m, random: random, left: 1 + random.IntN(6), excused: map[string]bool{}}
+				m.network = f.carry
+				m.finish(time.Duration(random.IntN(2))*5*time.Second, undisturbed)
+				f.check()
+			})
+		})
+	}
+}
+
+// mailFaults disturbs random requests, and notes which duplicates the sender's godoc then allows.
+type mailFaults struct {
+	*mailing
+	mu      sync.Mutex
+	random  *rand.Rand
+	left    int             // faults
+	unknown bool            // an earlier fault has left an outcome unknown
+	repeat  []string        // the recipients of the last batch after such a fault
+	excused map[string]bool // by recipient
+}
+
+type mailFault int
+
+const (
+	lostRequest mailFault = iota
+	lostResponse
+	hangingResponse
+	stopInRequest
+	stopInHangingRequest
+	crashInRequest
+	crashAfterRequest // among the statements that follow it
+	noMailFault
+)
+
+// draw returns the fault of a request with these recipients.
+func (f *mailFaults) draw(to []string) (fault mailFault, delay time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(to) > 1 && f.unknown {
+		f.repeat = to
+	}
+	if f.left == 0 || f.random.IntN(4) > 0 {
+		return noMailFault, 0
+	}
+	f.left--
+	fault = mailFault(f.random.IntN(int(noMailFault)))
+	// The second lost response of a batch uses up the attempt's time, so nothing can be stored.
+	hangs := fault == hangingResponse || fault == stopInHangingRequest
+	if hangs && len(to) == 1 && slices.Contains(f.repeat, to[0]) && isMalformed(f.repeat[0]) {
+		f.excuse(f.repeat)
+	}
+	f.unknown = f.unknown || fault != stopInRequest
+	return fault, time.Duration(f.random.IntN(60)) * time.Millisecond
+}
+
+func isMalformed(recipient string) bool { return strings.HasSuffix(recipient, "@invalid") }
+
+func (f *mailFaults) excuse(recipients []string) {
+	for _, to := range recipients {
+		f.excused[to] = true
+	}
+}
+
+func (f *mailFaults) carry(j *mailJob, r *http.Request, serve func() *http.Response) (*http.Response, error) {
+	fault, delay := f.draw(recipientsOf(j, r))
+	if fault == lostRequest {
+		return badGateway(), nil
+	}
+	response := serve()
+	switch fault {
+	case lostResponse:
+		return badGateway(), nil
+	case stopInRequest:
+		j.stop()
+	case stopInHangingRequest:
+		j.stop()
+		fallthrough
+	case hangingResponse:
+		httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	case crashInRequest:
+		f.crash(j)
+	case crashAfterRequest:
+		f.jobs.Go(func() { time.Sleep(delay); f.crash(j) })
+	}
+	return response, nil
+}
+
+// crash kills a job, and excuses the stored batches that it leaves without their bad emails.
+func (f *mailFaults) crash(j *mailJob) {
+	j.kill()
+	var recipients []string
+	require.NoError(f, f.db.Raw(`SELECT recipient FROM outbox WHERE batch_ids IN (
+		SELECT batch_ids FROM outbox WHERE status = 'processing' GROUP BY batch_ids
+		HAVING count(*) > 1 AND sum(type <> ?) = 0)`, goodEmail).Scan(&recipients).Error)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.excuse(recipients)
+}
+
+func recipientsOf(t testing.TB, r *http.Request) (to []string) {
+	body, err := io.ReadAll(r.Body)
+	require.NoError(t, err)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	if body[0] != '[' {
+		body = []byte("[" + string(body) + "]")
+	}
+	var emails []struct{ To string }
+	require.NoError(t, json.Unmarshal(body, &emails))
+	for _, e := range emails {
+		to = append(to, e.To)
+	}
+	return to
+}
+
+func (f *mailFaults) check() {
+	f.jobs.Wait()
+	arrived := f.arrived()
+	for _, r := range rig.Records(f, f.db) {
+		copies := arrived[r.Recipient]
+		switch r.Type {
+		case malformedEmail:
+			require.Equal(f, outbox.StatusRejected, r.Status, r.Recipient)
+		case forbiddenEmail:
+			require.Contains(f, []outbox.Status{outbox.StatusPending, outbox.StatusProcessing}, r.Status)
+		default:
+			require.Equal(f, outbox.StatusSent, r.Status, r.Recipient)
+			accepted := len(copies) == 2 && f.excused[r.Recipient] && !copies[0].Batched && copies[1].Batched
+			require.True(f, len(copies) == 1 || accepted, "%s has received %v", r.Recipient, copies)
+		}
+	}
+}

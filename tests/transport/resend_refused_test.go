@@ -1,0 +1,189 @@
+package transport
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/testresend"
+	"github.com/stretchr/testify/require"
+)
+
+// atEachRate runs a test at the limit of Resend's new accounts, and at that of its old ones.
+func atEachRate(t *testing.T, test func(m *mailing)) {
+	for _, perSecond := range []int{10, 2} {
+		t.Run(fmt.Sprint(perSecond, " a second"), func(t *testing.T) {
+			t.Parallel()
+			inMailing(t, testresend.Rules{PerSecond: perSecond}, test)
+		})
+	}
+}
+
+// disturbRequest passes the job that makes the nth request to disturb, once Resend has handled it.
+// If that returns true, the response is lost.
+func (m *mailing) disturbRequest(n int64, disturb func(*mailJob) (lost bool)) {
+	var requests atomic.Int64
+	m.network = func(j *mailJob, _ *http.Request, serve func() *http.Response) (*http.Response, error) {
+		response := serve()
+		if requests.Add(1) == n && disturb(j) {
+			return badGateway(), nil
+		}
+		return response, nil
+	}
+}
+
+func loseResponse(*mailJob) bool { return true }
+
+func TestResendTakesHealthyEmailsInOneRequest(t *testing.T) {
+	atEachRate(t, func(m *mailing) {
+		m.enqueue(100, nil)
+		m.start(0).wait()
+		m.requireArrivedOnce(100)
+		require.EqualValues(m, 1, m.requests.Load())
+	})
+}
+
+func TestResendsEmailsWaitUntilFromIsCorrected(t *testing.T) {
+	for name, lost := range map[string]int64{"no fault": 0, "a 502": 1} {
+		t.Run(name, func(t *testing.T) {
+			atEachRate(t, func(m *mailing) {
+				m.disturbRequest(lost, loseResponse)
+				m.enqueue(100, nil)
+				m.domain = unverifiedDomain
+				for range 3 {
+					m.start(0).wait()
+					time.Sleep(3 * time.Minute)
+				}
+				require.Equal(m, 100, m.count("status = 'pending'"))
+				require.Positive(m, m.count("last_error_category = 'credentials'"))
+
+				m.domain = verifiedDomain
+				m.finish(0, undisturbed)
+				m.requireArrivedOnce(100)
+			})
+		})
+	}
+}
+
+func TestOneProcessAllSendsTheEmailsBesideAMalformedAddress(t *testing.T) {
+	for _, at := range []int{0, 50, 99} {
+		t.Run(fmt.Sprint("at ", at), func(t *testing.T) {
+			atEachRate(t, func(m *mailing) {
+				m.enqueue(100, map[int]string{at: malformedEmail})
+				require.Empty(m, m.start(0).wait().Stopped)
+				m.requireArrivedOnce(99)
+				require.Equal(m, 1, m.count("status = 'rejected' AND type = ?", malformedEmail))
+				require.Equal(m, 100, m.count("attempts = 1"))
+			})
+		})
+	}
+}
+
+func TestAForbiddenEmailBesideAMalformedOneIsKept(t *testing.T) {
+	atEachRate(t, func(m *mailing) {
+		m.enqueue(10, map[int]string{3: malformedEmail, 6: forbiddenEmail})
+		m.start(0).wait()
+		m.requireArrivedOnce(8)
+		require.Equal(m, 1, m.count("status = 'pending' AND last_error_category = 'credentials'"))
+	})
+}
+
+func TestTheEmailsOfARefusedBatchArriveOnceAfterAFault(t *testing.T) {
+	kill := func(j *mailJob) bool { j.kill(); return true }
+	for name, c := range map[string]struct {
+		request int64
+		disturb func(*mailJob) bool
+	}{
+		"a 502 for the batch":       {1, loseResponse},
+		"a 502 for the first email": {2, loseResponse},
+		"a 502 for a later email":   {11, loseResponse},
+		"a crash":                   {11, kill},
+	} {
+		for _, at := range []int{0, 99} {
+			t.Run(fmt.Sprint(name, ", malformed at ", at), func(t *testing.T) {
+				atEachRate(t, func(m *mailing) {
+					m.enqueue(100, map[int]string{at: malformedEmail})
+					m.disturbRequest(c.request, c.disturb)
+					m.finish(0, undisturbed)
+					m.requireArrivedOnce(99)
+				})
+			})
+		}
+	}
+}
+
+func TestAnyStopHandsBackTheRestOfARefusedBatch(t *testing.T) {
+	for _, stopTimeout := range []time.Duration{0, 5 * time.Second} {
+		t.Run(fmt.Sprint("StopTimeout ", stopTimeout), func(t *testing.T) {
+			atEachRate(t, func(m *mailing) {
+				m.enqueue(100, map[int]string{50: malformedEmail})
+				m.disturbRequest(11, func(j *mailJob) bool { j.stop(); return false })
+				m.start(stopTimeout).wait()
+				require.EqualValues(m, 11, m.requests.Load(), "no request starts after the stop")
+				require.Greater(m, m.count("last_error_code = 'batch_refused' AND attempts = 0"), 85)
+
+				m.finish(stopTimeout, undisturbed)
+				m.requireArrivedOnce(99)
+			})
+		})
+	}
+}
+
+func TestJobsThatAreKilledAfterTenSecondsGetThroughARefusedBatch(t *testing.T) {
+	for _, at := range []int{0, 99} {
+		t.Run(fmt.Sprint("malformed at ", at), func(t *testing.T) {
+			atEachRate(t, func(m *mailing) {
+				m.enqueue(100, map[int]string{at: malformedEmail})
+				m.finish(0, func(j *mailJob) { time.AfterFunc(10*time.Second, j.kill) })
+				m.requireArrivedOnce(99)
+			})
+		})
+	}
+}
+
+// If the repeat kept its other emails together, Resend would accept them as a new batch.
+func TestARepeatThatLosesOnlyItsBadEmailSendsNothingTwice(t *testing.T) {
+	inMailing(t, testresend.Rules{}, func(m *mailing) {
+		m.enqueue(10, map[int]string{0: malformedEmail})
+		m.disturbRequest(6, func(j *mailJob) bool { j.kill(); return true })
+		m.start(0).wait()
+		time.Sleep(3 * time.Minute)
+
+		m.disturbRequest(2, func(j *mailJob) bool { j.stop(); return false })
+		m.finish(0, undisturbed)
+		m.requireArrivedOnce(9)
+	})
+}
+
+// A worker of an earlier release has lost the response to a permissive batch.
+func TestARepeatAcrossTheUpgradeCountsNothingAsSentThatDidNotArrive(t *testing.T) {
+	for name, c := range map[string]struct {
+		testresend.Rules
+		sent, copies int
+	}{
+		"Resend looks up the key first": {testresend.Rules{}, 9, 1},
+		"it validates first":            {testresend.Rules{ValidatesFirst: true}, 9, 2},
+		"it compares the mode":          {testresend.Rules{ModeIsIdentity: true}, 0, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inMailing(t, c.Rules, func(m *mailing) {
+				m.enqueue(10, map[int]string{4: malformedEmail})
+				m.network = func(_ *mailJob, r *http.Request, serve func() *http.Response) (*http.Response, error) {
+					r.Header.Set("X-Batch-Validation", "permissive")
+					serve()
+					return badGateway(), nil
+				}
+				m.start(0).wait()
+				m.network = nil
+				m.finish(0, undisturbed)
+
+				require.Equal(m, c.sent, m.count("status = 'sent'"))
+				require.Equal(m, 10-c.sent, m.count("status = 'rejected'"))
+				require.Len(m, m.arrived(), 9)
+				require.Len(m, m.account.Emails(), 9*c.copies)
+			})
+		})
+	}
+}
