@@ -47,6 +47,13 @@ var histories = map[string]func(s *shop) []outbox.Filter{
 		}
 		return []outbox.Filter{byMailbox}
 	},
+	"an unquoted name": func(s *shop) []outbox.Filter {
+		for _, to := range []string{"Acme, Inc. <quokka@example.com>", "Ana: [VIP] <QUOKKA@example.com> "} {
+			s.enqueue(message("email", to, nil))
+			require.Equal(s, 1, s.deliver().Rejected, "the transport refuses %q", to)
+		}
+		return []outbox.Filter{byMailbox, byPhone}
+	},
 	"spellings of a number": func(s *shop) []outbox.Filter {
 		for _, to := range []string{phone, "491517654321", " +49 (151) 7654321", "49-151/7654.321"} {
 			s.enqueue(message("whatsapp", to, nil))
@@ -154,6 +161,8 @@ var bystanders = []outbox.Message{
 	{Topic: "archive", TenantID: "acme", Recipient: "big.quokka@example.com", Payload: 1},
 	{Topic: "archive", TenantID: "acme", Recipient: "quokka@example.com.au", Payload: 1},
 	{Topic: "archive", TenantID: "acme", Recipient: `"quokka@example.com" <bob@example.com>`},
+	{Topic: "archive", TenantID: "acme", Recipient: "bob@example.com, Ana <quokka@example.com>"},
+	{Topic: "archive", TenantID: "acme", Recipient: "Quokka, Bob <big.quokka@example.com>"},
 	{Topic: "archive", TenantID: "acme", Recipient: phone + "0", OrderingKey: "customer:770"},
 	{Topic: "archive", TenantID: "acme", IdempotencyKey: "order:10", Payload: 1},
 }
