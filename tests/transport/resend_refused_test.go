@@ -81,6 +81,19 @@ func TestOneProcessAllSendsTheEmailsBesideAMalformedAddress(t *testing.T) {
 	}
 }
 
+func TestProcessAllWaitsForWhatASlowResendHasLeftOver(t *testing.T) {
+	inMailing(t, testresend.Rules{}, func(m *mailing) {
+		m.network = func(_ *mailJob, _ *http.Request, serve func() *http.Response) (*http.Response, error) {
+			time.Sleep(time.Second)
+			return serve(), nil
+		}
+		m.enqueue(100, map[int]string{99: malformedEmail})
+		summary := m.start(0).wait()
+		require.Greater(m, summary.Claimed, 100, "some were handed back")
+		m.requireArrivedOnce(99)
+	})
+}
+
 func TestAForbiddenEmailBesideAMalformedOneIsKept(t *testing.T) {
 	atEachRate(t, func(m *mailing) {
 		m.enqueue(10, map[int]string{3: malformedEmail, 6: forbiddenEmail})
