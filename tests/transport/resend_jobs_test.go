@@ -44,6 +44,8 @@ type mailing struct {
 	db       *gorm.DB
 	account  testresend.Account
 	domain   string // of the From that jobs are configured with
+	// wrap returns the application's own sender for a topic with AtMostOnce. It may be nil.
+	wrap     func(email.BatchSender) email.Sender
 	jobs     sync.WaitGroup
 	requests atomic.Int64
 	// network carries a job's request, and calls serve to let it reach Resend. It may be nil.
@@ -126,7 +128,7 @@ func (m *mailing) start(stopTimeout time.Duration) *mailJob {
 		close(j.killed)
 	})
 	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		Transports:  map[string]outbox.Transport{mails: j.transport()},
+		Topics:      map[string]outbox.TopicConfig{mails: {Transport: j.transport(), AtMostOnce: m.wrap != nil}},
 		Backoff:     policy.Backoff{Base: 30 * time.Second, Max: time.Minute},
 		StopTimeout: stopTimeout, Logger: slog.New(slog.DiscardHandler),
 	})
@@ -152,6 +154,9 @@ func (j *mailJob) transport() outbox.Transport {
 		APIKey: "re_test", BaseURL: "https://resend.invalid", Client: &http.Client{Transport: j},
 	})
 	require.NoError(j, err)
+	if j.wrap != nil {
+		sender = j.wrap(sender.(email.BatchSender))
+	}
 	transport, err := email.New(email.Config{
 		From: "orders@" + j.domain, Sender: sender,
 		Render: func(_ context.Context, d outbox.Delivery) (email.Message, error) {

@@ -1,13 +1,16 @@
 package transport
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/testresend"
+	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/stretchr/testify/require"
 )
 
@@ -140,6 +143,31 @@ func TestAnyStopHandsBackTheRestOfARefusedBatch(t *testing.T) {
 				m.finish(stopTimeout, undisturbed)
 				m.requireArrivedOnce(99)
 			})
+		})
+	}
+}
+
+// flattening is an application's sender that replaces the errors of a batch.
+type flattening struct{ email.BatchSender }
+
+func (f flattening) SendBatch(ctx context.Context, es []email.Email) ([]outbox.BatchResult, error) {
+	results, err := f.BatchSender.SendBatch(ctx, es)
+	for i, r := range results {
+		if r.Err != nil {
+			results[i].Err = fmt.Errorf("resend: %v", r.Err)
+		}
+	}
+	return results, err
+}
+
+func TestWithAtMostOnceARefusedBatchContinuesBehindOwnCode(t *testing.T) {
+	for _, stopTimeout := range []time.Duration{0, time.Minute} {
+		inMailing(t, testresend.Rules{PerSecond: 2}, func(m *mailing) {
+			m.wrap = func(next email.BatchSender) email.Sender { return flattening{next} }
+			m.enqueue(60, map[int]string{50: malformedEmail}) // they take two thirds of the Timeout
+			m.disturbRequest(5, func(j *mailJob) bool { j.stop(); return false })
+			m.start(stopTimeout).wait()
+			m.requireArrivedOnce(59)
 		})
 	}
 }
