@@ -74,7 +74,7 @@ var Samples = map[string]string{
 	"META_NUMBER_ID":    "105500000000001",
 	"KAPSO_KEY":         "sample-kapso-key",
 	"KAPSO_NUMBER_ID":   "105500000000002",
-	"KAPSO_TEMPLATE":    "sample_greeting:es_AR",
+	"KAPSO_TEMPLATE":    "greeting:es_AR",
 	"WHATSAPP_TO":       "+1 202 555 0143",
 }
 

@@ -154,6 +154,9 @@ func (w *wire) RoundTrip(r *http.Request) (response *http.Response, err error) {
 		return nil, err
 	}
 	e.Status, e.Response = response.StatusCode, string(body)
+	if r.URL.RawQuery != "" && e.Status == http.StatusOK {
+		e.Response = "(a list, which may have the account's other emails)"
+	}
 	e.amazon += " " + response.Header.Get("X-Amzn-Errortype")
 	return response, nil
 }

@@ -2,6 +2,7 @@ package livetest
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -32,6 +33,16 @@ func TestRequestsArePacedAndStopAtTheCap(t *testing.T) {
 		require.Equal(t, []time.Duration{0, time.Second}, arrivals)
 		require.Len(t, caught.failures, 2)
 		require.Error(t, r.Context().Err())
+	})
+}
+
+func TestAListIsReadButNeverShown(t *testing.T) {
+	mock := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `["Your code is 4711"]`) })
+	inMemory(t, mock, sample, &limits{}, func(r *Run) {
+		var subjects []string
+		require.True(r, r.Get(mockURL+"/emails?limit=1", "Authorization", "key", &subjects))
+		require.Len(r, subjects, 1)
+		require.NotContains(r, r.Exchanges()[0].String(), "4711")
 	})
 }
 
