@@ -189,7 +189,7 @@ func TestNothingPrivate(t *testing.T) {
 	each(t, func(r *rig) {
 		id := r.enqueue(outbox.Message{
 			Topic: "email", Type: "welcome", Recipient: "ana@hush.example",
-			Payload: values{"note": "hush & <tell>", "n": 12345678901234567},
+			Payload: values{"note": "hush & <tell>", "n": int64(12345678901234567)},
 			Headers: map[string]string{"trace": "hush"},
 		})[0]
 		r.change(
