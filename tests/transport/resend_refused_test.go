@@ -147,27 +147,32 @@ func TestAnyStopHandsBackTheRestOfARefusedBatch(t *testing.T) {
 	}
 }
 
-// flattening is an application's sender that replaces the errors of a batch.
-type flattening struct{ email.BatchSender }
+// annotating is an application's sender that wraps the errors of a batch.
+type annotating struct{ email.BatchSender }
 
-func (f flattening) SendBatch(ctx context.Context, es []email.Email) ([]outbox.BatchResult, error) {
-	results, err := f.BatchSender.SendBatch(ctx, es)
+func (a annotating) SendBatch(ctx context.Context, es []email.Email) ([]outbox.BatchResult, error) {
+	results, err := a.BatchSender.SendBatch(ctx, es)
 	for i, r := range results {
 		if r.Err != nil {
-			results[i].Err = fmt.Errorf("resend: %v", r.Err)
+			results[i].Err = fmt.Errorf("resend: %w", r.Err)
 		}
 	}
 	return results, err
 }
 
-func TestWithAtMostOnceARefusedBatchContinuesBehindOwnCode(t *testing.T) {
-	for _, stopTimeout := range []time.Duration{0, time.Minute} {
+// If the batch went on, the kill after the grace period would fail all its emails.
+func TestWithAtMostOnceAStopEndsARefusedBatchBehindOwnCode(t *testing.T) {
+	for _, stopTimeout := range []time.Duration{0, 5 * time.Second} {
 		inMailing(t, testresend.Rules{PerSecond: 2}, func(m *mailing) {
-			m.wrap = func(next email.BatchSender) email.Sender { return flattening{next} }
-			m.enqueue(60, map[int]string{50: malformedEmail}) // they take two thirds of the Timeout
-			m.disturbRequest(5, func(j *mailJob) bool { j.stop(); return false })
-			m.start(stopTimeout).wait()
-			m.requireArrivedOnce(59)
+			m.wrap = func(next email.BatchSender) email.Sender { return annotating{next} }
+			m.enqueue(100, map[int]string{99: malformedEmail})
+			m.disturbRequest(5, func(j *mailJob) bool {
+				j.stop()
+				time.AfterFunc(10*time.Second, j.kill)
+				return false
+			})
+			m.finish(stopTimeout, undisturbed)
+			m.requireArrivedOnce(99)
 		})
 	}
 }
