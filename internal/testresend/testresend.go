@@ -65,7 +65,7 @@ func (a *Account) Emails() []Email {
 	return slices.Clone(a.emails)
 }
 
-// ServeHTTP serves POST /emails, POST /emails/batch and GET /emails/{id}.
+// ServeHTTP serves POST /emails, POST /emails/batch, GET /emails and GET /emails/{id}.
 func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body) // an incomplete body is refused as invalid JSON
 	a.mu.Lock()
@@ -75,6 +75,8 @@ func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case a.throttles():
 		w.Header().Set("Retry-After", "1")
 		result = refusal(http.StatusTooManyRequests, "rate_limit_exceeded", "Too many requests.")
+	case r.Method == http.MethodGet && r.URL.Path == "/emails":
+		result = response{http.StatusOK, map[string]any{"data": a.emails}}
 	case r.Method == http.MethodGet:
 		result = a.get(strings.TrimPrefix(r.URL.Path, "/emails/"))
 	default:

@@ -1,7 +1,6 @@
 package resend_test
 
 import (
-	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -28,7 +27,7 @@ var (
 )
 
 func TestResendAssumptions(t *testing.T) {
-	livetest.Suite{Provider: livetest.Resend, Mock: newListingAccount, Assumptions: []livetest.Assumption{{
+	livetest.Suite{Provider: livetest.Resend, Mock: newAccount, Assumptions: []livetest.Assumption{{
 		Name: "no email that Resend drops counts as sent", Check: droppedEmailsAreNotSent,
 		Fears: []livetest.Fear{withRules(testresend.Rules{Permissive: true})},
 	}, {
@@ -143,25 +142,14 @@ func requireDelivered(r *livetest.Run, record outbox.Record) {
 	require.Equal(r, record.MessageID, e.Subject, "the ID must be the email's own")
 }
 
-// listingAccount adds the list of emails to the mock of the other tests.
-type listingAccount struct{ testresend.Account }
-
-func newListingAccount(*testing.T, func(string) string) http.Handler {
-	return withRules(testresend.Rules{})(&listingAccount{})
-}
-
-func (a *listingAccount) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.Method == http.MethodGet && r.URL.Path == "/emails" {
-		_ = json.NewEncoder(w).Encode(map[string]any{"data": a.Emails()})
-		return
-	}
-	a.Account.ServeHTTP(w, r)
+func newAccount(*testing.T, func(string) string) http.Handler {
+	return withRules(testresend.Rules{})(&testresend.Account{})
 }
 
 func withRules(rules testresend.Rules) livetest.Fear {
 	return func(mock http.Handler) http.Handler {
 		rules.Unverified = []string{unverifiedDomain}
-		mock.(*listingAccount).Set(rules)
+		mock.(*testresend.Account).Set(rules)
 		return mock
 	}
 }
