@@ -40,6 +40,22 @@ func preview(t testing.TB, h http.Handler, path string, q url.Values) url.Values
 	return form
 }
 
+// passLimit returns when the database's clock has reached the form's time limit, so that the action
+// skips whatever happens next. SQLite's clock counts milliseconds, and a test can do a lot in one.
+// It does not sleep, because virtual time does not move that clock.
+func passLimit(t testing.TB, db *gorm.DB, form url.Values) {
+	t.Helper()
+	until, err := time.Parse(time.RFC3339Nano, form.Get("until"))
+	require.NoError(t, err)
+	now, err := outbox.Now(db)
+	require.NoError(t, err)
+	require.LessOrEqual(t, until.Sub(now), time.Millisecond, "the limit lies in the future")
+	for now.Before(until) {
+		now, err = outbox.Now(db)
+		require.NoError(t, err)
+	}
+}
+
 // reject enqueues n messages to the topic email and lets a transport reject them.
 func reject(t testing.TB, db *gorm.DB, n int) (last int64) {
 	t.Helper()
@@ -80,6 +96,7 @@ func TestAnActionChangesWhatItsPageCounted(t *testing.T) {
 	q := url.Values{"topic": {"email"}, "category": {"template"}}
 	form := preview(t, h, "/redrive", q)
 	require.Equal(t, "3", form.Get("count"))
+	passLimit(t, db, form)
 
 	// In the meantime, a colleague redrives one of them, and others fail.
 	_, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{first}}})
@@ -203,6 +220,7 @@ func TestACountThatTakesTooLong(t *testing.T) {
 		hang = 2
 		form := preview(t, h, "/cancel", nil)
 		require.Equal(t, http.StatusBadRequest, request(h, http.MethodPost, "/cancel", form).Code)
+		passLimit(t, db, form)
 		enqueue(t, db, 1, outbox.Message{Topic: "email"})
 		form.Set("typed", "3")
 		require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/cancel", form).Code)
