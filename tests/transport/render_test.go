@@ -3,7 +3,9 @@ package transport
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
+	"net"
 	"net/url"
 	"os"
 	"testing"
@@ -18,6 +20,7 @@ import (
 	"github.com/gorm-outbox/outbox/transports/whatsapp"
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/mysql"
+	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 )
 
@@ -59,7 +62,7 @@ func requireAfterRender(t *testing.T, want outbox.Status, cause error) {
 func TestOnlyATransientErrorOfRenderIsRetried(t *testing.T) {
 	_, noFile := os.Open(t.TempDir() + "/missing")
 	_, badURL := url.ParseRequestURI(t.Name())
-	for _, cause := range []error{errors.New("no such order"), gorm.ErrRecordNotFound, noFile, badURL} {
+	for _, cause := range []error{errors.New("no such order"), gorm.ErrRecordNotFound, noFile, badURL, io.EOF} {
 		requireAfterRender(t, outbox.StatusRejected, cause)
 	}
 	marked := &policy.Failure{Category: policy.CategoryTemplate, Class: policy.Transient, Err: noFile}
@@ -110,4 +113,38 @@ func TestAQueryOfRenderIsRetriedAfterAnOutage(t *testing.T) {
 		check(t, rig.OpenGorm(t, mysql.Open(cfg.FormatDSN()), gorm.Config{}), link, "SELECT sleep(1)",
 			"KILL connection_id()", "KILL QUERY connection_id()")
 	})
+}
+
+// A proxy without a server accepts the connection, and hangs up during the TLS negotiation.
+func TestARenderIsRetriedIfAProxyHangsUp(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = io.ReadFull(conn, make([]byte, 8)) // an unread request would cause a reset
+			_ = conn.Close()
+		}
+	}()
+	dialector := postgres.Open("postgres://app@" + listener.Addr().String() + "/app?sslmode=require")
+	db := rig.OpenGorm(t, dialector, gorm.Config{DisableAutomaticPing: true})
+	requireAfterRender(t, outbox.StatusPending, db.Exec("SELECT 1").Error)
+}
+
+// GORM wraps the error of its rollback, and keeps only the text of the write's own.
+func TestAWriteOfRenderIsRetriedIfItLosesItsTransaction(t *testing.T) {
+	db := rig.NewPostgres(t, gorm.Config{})
+	rig.Exec(t, db, "CREATE TABLE links (used boolean)")
+	write := func(db *gorm.DB, value string) error {
+		return db.Table("links").Create(map[string]any{"used": gorm.Expr(value)}).Error
+	}
+	requireAfterRender(t, outbox.StatusPending, write(db, "pg_terminate_backend(pg_backend_pid())"))
+
+	finished := db.Begin()
+	require.NoError(t, finished.Commit().Error)
+	requireAfterRender(t, outbox.StatusRejected, write(finished, "true"))
 }
