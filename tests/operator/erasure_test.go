@@ -41,6 +41,7 @@ var histories = map[string]func(s *shop) []outbox.Filter{
 			"QUOKKA@Example.COM", "Ana <quokka@example.com>", "Ana < quokka@example.com> ",
 			"quokka@example.com (Ana)", `"quokka"@example.com`, `"quok\ka"@example.com`,
 			"quokka@ example.com", "Friends: quokka@example.com;",
+			"\u200fquokka@example.com", "quokka@example.com\u200b",
 		} {
 			s.enqueue(message("email", to, nil))
 			require.Equal(s, 1, s.deliver().Sent, "the transport accepts %q", to)
