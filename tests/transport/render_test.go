@@ -3,11 +3,13 @@ package transport
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/url"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,7 +64,8 @@ func requireAfterRender(t *testing.T, want outbox.Status, cause error) {
 func TestOnlyATransientErrorOfRenderIsRetried(t *testing.T) {
 	_, noFile := os.Open(t.TempDir() + "/missing")
 	_, badURL := url.ParseRequestURI(t.Name())
-	for _, cause := range []error{errors.New("no such order"), gorm.ErrRecordNotFound, noFile, badURL, io.EOF} {
+	nilCause := fmt.Errorf("parse: %w", (*time.ParseError)(nil))
+	for _, cause := range []error{errors.New("no such order"), gorm.ErrRecordNotFound, noFile, badURL, io.EOF, nilCause} {
 		requireAfterRender(t, outbox.StatusRejected, cause)
 	}
 	marked := &policy.Failure{Category: policy.CategoryTemplate, Class: policy.Transient, Err: noFile}
@@ -133,6 +136,18 @@ func TestARenderIsRetriedIfAProxyHangsUp(t *testing.T) {
 	dialector := postgres.Open("postgres://app@" + listener.Addr().String() + "/app?sslmode=require")
 	db := rig.OpenGorm(t, dialector, gorm.Config{DisableAutomaticPing: true})
 	requireAfterRender(t, outbox.StatusPending, db.Exec("SELECT 1").Error)
+}
+
+// Retrying one tenant's wrong settings would fail the other emails of a repeated batch.
+func TestARenderWaitsForAPrimaryButNotForWrongSettings(t *testing.T) {
+	server, _, _ := strings.Cut(rig.CreateDatabase(t), "?")
+	for settings, want := range map[string]outbox.Status{
+		"sslmode=disable&target_session_attrs=read-write&default_transaction_read_only=on": outbox.StatusPending,
+		"sslmode=require": outbox.StatusRejected, // this server has no TLS
+	} {
+		db := rig.OpenGorm(t, postgres.Open(server+"?"+settings), gorm.Config{DisableAutomaticPing: true})
+		requireAfterRender(t, want, db.Exec("SELECT 1").Error)
+	}
 }
 
 // GORM wraps the error of its rollback, and keeps only the text of the write's own.
