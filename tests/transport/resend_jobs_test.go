@@ -46,6 +46,7 @@ type mailing struct {
 	domain   string // of the From that jobs are configured with
 	// wrap returns the application's own sender for a topic with AtMostOnce. It may be nil.
 	wrap     func(email.BatchSender) email.Sender
+	render   func(outbox.Delivery) error // returns the error of Render; may be nil
 	jobs     sync.WaitGroup
 	requests atomic.Int64
 	// network carries a job's request, and calls serve to let it reach Resend. It may be nil.
@@ -163,6 +164,9 @@ func (j *mailJob) transport() outbox.Transport {
 			m := email.Message{Subject: "News", Text: "Hello"}
 			if d.Type == forbiddenEmail {
 				m.From = "orders@" + unverifiedDomain
+			}
+			if j.render != nil {
+				return m, j.render(d)
 			}
 			return m, nil
 		},
