@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/worker"
+	"github.com/gorm-outbox/outbox/policy"
 )
 
 // validate checks a configuration with defaults.
@@ -61,6 +63,7 @@ func (c ProcessorConfig) checkTopic(found *check.Problems, name string, topic To
 		c.checkTimeout(found, place+": Timeout", topic.Timeout)
 	}
 	found.AddIn(place+": Backoff", topic.Backoff.WithDefaults().Validate())
+	checkClasses(found, place, topic.Classes)
 	found.AddIn(place+": Breaker", topic.Breaker.Validate())
 	found.AddIn(place+": Rate", topic.Rate.Validate())
 }
@@ -76,5 +79,24 @@ func (c ProcessorConfig) checkTimeout(found *check.Problems, name string, timeou
 		)
 	case !sound && timeout < minTimeout && timeout != c.Lease/2:
 		found.Addf("%s is %v, must be at least %v", name, timeout, minTimeout)
+	}
+}
+
+// fixedCategories cannot be in [TopicConfig].Classes. A stop must not reject a message, and a
+// suppressed one must not be sent after all.
+var fixedCategories = []policy.Category{
+	policy.CategoryTimeout, policy.CategoryPanic, policy.CategorySuppressed,
+	policy.CategoryDeferred, policy.CategoryOutcomeUnknown, policy.CategoryLeaseExpired,
+	policy.CategoryAttemptsExhausted,
+}
+
+func checkClasses(found *check.Problems, place string, classes map[policy.Category]policy.Class) {
+	for _, key := range slices.Sorted(maps.Keys(classes)) {
+		category, _, _ := strings.Cut(string(key), "/")
+		found.Unless(category != "" && !slices.Contains(fixedCategories, policy.Category(category)),
+			"%s: Classes cannot list the category %q", place, category)
+		class := classes[key]
+		found.Unless(class == "" || class == policy.Transient || class == policy.Permanent,
+			"%s: Classes[%q] is %q, must be Transient, Permanent or empty", place, key, class)
 	}
 }

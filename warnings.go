@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox/internal/worker"
+	"github.com/gorm-outbox/outbox/policy"
 )
 
 // shortestRetries is the retry period below which a processor warns. Many outages of providers last
@@ -39,7 +40,39 @@ func (c ProcessorConfig) warnings(maxAttempts int) (warnings []string) {
 				"has at most one message per free sender; raise Concurrency if that is too slow",
 				strings.Join(topics, ", ")))
 	}
+	if keys := c.misspelledClasses(); len(keys) > 0 {
+		warnings = append(warnings,
+			fmt.Sprintf("keys of Classes may have no effect (%s): they must match exactly, as in "+
+				`"rate_limited" or "template/132015"`, strings.Join(keys, ", ")))
+	}
 	return warnings
+}
+
+// misspelledClasses describes the keys of Classes that are near misses.
+func (c ProcessorConfig) misspelledClasses() (keys []string) {
+	for name, topic := range c.Topics {
+		for key := range topic.Classes {
+			if nearMiss(string(key)) {
+				keys = append(keys, fmt.Sprintf("%q in topic %q", key, name))
+			}
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// nearMiss reports whether a key has spaces around its code, or differs from a predefined category
+// only in case and separators. Any other category may be one that the transport has defined.
+func nearMiss(key string) bool {
+	category, code, _ := strings.Cut(key, "/")
+	letters := strings.NewReplacer("_", "", "-", "", " ", "").Replace
+	for _, known := range append(policy.TransientCategories(), policy.PermanentCategories()...) {
+		name := string(known)
+		if category != name && strings.EqualFold(letters(category), letters(name)) {
+			return true
+		}
+	}
+	return code != strings.TrimSpace(code)
 }
 
 // defeatedBatches returns the topics that combine AtMostOnce with grouped batches.

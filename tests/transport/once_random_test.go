@@ -175,7 +175,7 @@ func TestNoCompositionOfTransportsSendsTwiceWithAtMostOnce(t *testing.T) {
 			"last_error_category = 'outcome_unknown' AND last_error_code <> 'stopped'": 0,
 		}
 		for seed := range uint64(60) {
-			deliverAtMostOnce(t, r, seed)
+			deliverAtMostOnce(t, r, seed, nil)
 			for condition := range outcomes {
 				outcomes[condition] += r.Count(condition)
 			}
@@ -187,9 +187,23 @@ func TestNoCompositionOfTransportsSendsTwiceWithAtMostOnce(t *testing.T) {
 	})
 }
 
-func deliverAtMostOnce(t *testing.T, r *rig.Rig, seed uint64) {
+func TestNoClassesSendTwiceWithAtMostOnce(t *testing.T) {
+	t.Parallel()
+	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
+		for seed := range uint64(32) {
+			classes := map[policy.Category]policy.Class{}
+			for bit, category := range []policy.Category{"rejected", "network", "unknown", "rate_limited"} {
+				classes[category] = []policy.Class{policy.Transient, policy.Permanent}[seed>>bit&1]
+			}
+			deliverAtMostOnce(t, r, seed, classes)
+			r.Exec("DELETE FROM outbox")
+		}
+	})
+}
+
+func deliverAtMostOnce(t *testing.T, r *rig.Rig, seed uint64, classes map[policy.Category]policy.Class) {
 	c := &composer{t: t, random: rand.New(rand.NewPCG(seed, 0))}
-	topic := outbox.TopicConfig{Transport: c.transport(c.channel(), 1+c.intN(3))}
+	topic := outbox.TopicConfig{Transport: c.transport(c.channel(), 1+c.intN(3)), Classes: classes}
 	enqueueBacklog(t, r)
 	r.Exec("UPDATE outbox SET max_attempts = 4")
 	for run := 0; r.Count("status = 'pending'") > 0; run++ {
