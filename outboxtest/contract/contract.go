@@ -39,6 +39,7 @@ func Run(t *testing.T, open func(t *testing.T) *gorm.DB) {
 		{"retention", retentionChecks},
 		{"message id", messageIDChecks}, {"route", routeChecks}, {"replace", replaceChecks},
 		{"dead letter", deadLetterChecks}, {"undelivered", undeliveredChecks}, {"join", joinChecks},
+		{"pull", pullChecks},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			for _, c := range part.checks {

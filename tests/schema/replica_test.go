@@ -23,6 +23,7 @@ func TestPlugin_NoFeatureAsksAReplica(t *testing.T) {
 			db, asked := withEmptyReplica(t, gorm.Config{})
 			require.NoError(t, db.Use(p))
 			deliverWithEverySetting(t, db)
+			claimAndAcknowledge(t, db)
 			require.Empty(t, asked.Take())
 
 			calls := everyCall(t.Context(), db, p)
@@ -75,11 +76,21 @@ func deliverWithEverySetting(t *testing.T, db *gorm.DB) {
 	stop()
 }
 
+// claimAndAcknowledge claims two messages, completes one and fails the other.
+func claimAndAcknowledge(t *testing.T, db *gorm.DB) {
+	rig.Enqueue(t, db, outbox.Message{Topic: "agent"}, outbox.Message{Topic: "agent", OrderingKey: "k"})
+	claimed, err := outbox.Claim(db, outbox.ClaimOptions{Topic: "agent", Owner: "till", Limit: 2})
+	require.NoError(t, err)
+	require.Len(t, claimed, 2)
+	require.NoError(t, outbox.Complete(db, claimed[0].Token, ""))
+	require.NoError(t, errorOf(outbox.Fail(db, claimed[1].Token, policy.Failure{})))
+}
+
 // requireEveryMethod fails if calls lacks a method of Plugin that can run outside a transaction.
 func requireEveryMethod(t *testing.T, calls map[string]func() error) {
 	others := []string{
 		"Cancel", "ConsumeOnce", "ConsumeOnceFor", "Enqueue", "EnqueueAll", "RecordReport", "Revise",
-		"Initialize", "Name", "NewProcessor", // called above
+		"Initialize", "Name", "NewProcessor", "Claim", "Complete", "Fail", // called above
 		"RunRetention", // repeats ApplyRetention
 	}
 	for method := range reflect.TypeFor[outbox.Plugin]().Methods() {

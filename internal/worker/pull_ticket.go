@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/store"
+	"github.com/gorm-outbox/outbox/policy"
+)
+
+// Ticket names a pulled record and the rules for its outcome. It is signed with the token of the
+// lease, which never leaves the server. That token cannot be handed out itself, because all records
+// of a claim share it. Later releases must accept the JSON of earlier ones.
+type Ticket struct {
+	ID         int64          `json:"id"`               // the ID of the record
+	Backoff    policy.Backoff `json:"backoff,omitzero"` // the delay after a failure
+	Blocks     bool           `json:"blocks,omitzero"`  // see Topic.Blocks
+	AtMostOnce bool           `json:"at_most,omitzero"` // see Topic.AtMostOnce
+
+	text string // what ParseTicket was given
+}
+
+// maxTicket is the greatest length of a signed ticket.
+const maxTicket = 500
+
+// Sign returns the ticket as a string that is valid until the record loses the lease's token.
+func (t Ticket) Sign(token string) string {
+	body, _ := json.Marshal(t) // cannot fail for a valid Backoff
+	return sign(base64.RawURLEncoding.EncodeToString(body), token)
+}
+
+func sign(body, token string) string {
+	mac := hmac.New(sha256.New, []byte(token))
+	mac.Write([]byte(body))
+	return body + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:16])
+}
+
+// ParseTicket reads the result of Sign. Only [Puller.Record] can check the signature.
+func ParseTicket(text string) (t Ticket, ok bool) {
+	encoded, _, signed := strings.Cut(text, ".")
+	if !signed || len(text) > maxTicket {
+		return t, false
+	}
+	t.text = text
+	body, err := base64.RawURLEncoding.DecodeString(encoded)
+	ok = err == nil && json.Unmarshal(body, &t) == nil && t.ID > 0
+	return t, ok
+}
+
+// signedWith reports whether a parsed ticket belongs to the lease with this token.
+func (t Ticket) signedWith(token string) bool {
+	body, _, _ := strings.Cut(t.text, ".")
+	return token != "" && hmac.Equal([]byte(t.text), []byte(sign(body, token)))
+}
+
+// Record writes the outcome that a worker would write if a transport had returned externalID and
+// result. It returns the record's new status, or an empty one if the ticket is not that of its
+// lease.
+func (p *Puller) Record(
+	ctx context.Context, q *store.Queue, t Ticket, externalID string, result error,
+) (policy.Status, error) {
+	leased, err := q.Leased(ctx, t.ID)
+	if err != nil || !t.signedWith(leased.Token) {
+		return "", err
+	}
+	c := &claim{
+		Claim: leased, asked: time.Now(), settings: TopicSettings{Backoff: t.Backoff},
+		atMostOnce: t.AtMostOnce, blocks: t.Blocks,
+	}
+	o := c.outcome(c.judge(externalID, result))
+	written, err := q.Record(ctx, []store.Outcome{o.Outcome}, false)
+	if err != nil || len(written) == 0 {
+		return "", err
+	}
+	if o.attempted {
+		p.counts.minutes.count(leased.Topic, o.Status)
+	}
+	return o.Status, nil
+}
+
+// WriteCounts may write the attempts that Record has counted. s must not be in a transaction.
+func (p *Puller) WriteCounts(ctx context.Context, s Store) { p.counts.write(ctx, s, false) }

@@ -1,0 +1,98 @@
+package alerts
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/gorm-outbox/outbox/tests/internal/virtual"
+	"github.com/stretchr/testify/assert"
+)
+
+// startAgent replaces the processor, and every trace of it, by an agent. That polls one replica
+// twice a minute, and acknowledges at another.
+func startAgent(s *shop) {
+	s.stop()
+	rig.Exec(s.t, s.operator, "DELETE FROM outbox_workers")
+	rig.Exec(s.t, s.operator, "DELETE FROM outbox_minutes")
+	polled, acked := s.start("api", false), s.start("api", false)
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	s.stopWorker = func() {
+		cancel()
+		running.Wait()
+	}
+	running.Go(func() {
+		for ctx.Err() == nil {
+			messages, err := outbox.Claim(polled.db, agentOptions)
+			assert.NoError(s.t, err)
+			for _, m := range messages {
+				if _, cause := s.send(ctx, m.Delivery); cause != nil {
+					_, err = outbox.Fail(acked.db, m.Token, cause)
+				} else {
+					err = outbox.Complete(acked.db, m.Token, "")
+				}
+				assert.NoError(s.t, err)
+			}
+			time.Sleep(30 * time.Second)
+		}
+	})
+}
+
+var agentOptions = outbox.ClaimOptions{Topic: topic, Owner: "till-3", Limit: 10}
+
+var agents = []situation{
+	{name: "a working agent", cause: startAgent, lasts: 30},
+	{name: "an idle agent", cause: func(s *shop) { startAgent(s); s.perMinute = 0 }, lasts: 30},
+	{
+		// Only the counts of the replica that acknowledges show that most attempts succeed.
+		name: "a working agent with one bad message", lasts: 25, badge: "Failing",
+		cause: func(s *shop) {
+			startAgent(s)
+			fail(1, outbox.Message{}, policy.CategoryNetwork)(s)
+		},
+	},
+	{
+		name: "an agent that has died", lasts: 22,
+		cause: func(s *shop) {
+			startAgent(s)
+			s.pass(2)
+			s.stop()
+		},
+		alerts: []string{"OutboxLate", "OutboxUnserved"},
+		check:  "no processor has served", badge: "No processor", remedy: startAgent, clears: 5,
+	},
+	{
+		name: "an agent that has died with the last message", lasts: 22,
+		cause: func(s *shop) {
+			startAgent(s)
+			s.closeForTheNight()
+			s.enqueue(1, outbox.Message{})
+			messages, err := outbox.Claim(s.operator, agentOptions)
+			assert.NoError(s.t, err)
+			assert.NotEmpty(s.t, messages)
+		},
+		alerts: []string{"OutboxUnserved"},
+		check:  "no processor has served", badge: "No processor", remedy: startAgent,
+	},
+}
+
+func TestAlertsOfAnAgent(t *testing.T) {
+	rig.Long(t, "promtool and a build of the command")
+	_, err := command()
+	assert.NoError(t, err)
+	for _, c := range agents {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s := &shop{dsn: virtual.Create(t, "postgres"), perMinute: 2}
+			var expected []expectation
+			synctest.Test(t, func(t *testing.T) { expected = c.play(t, s) })
+			s.samples.evaluate(t, expected...)
+		})
+	}
+}
