@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,7 @@ import (
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/gorm-outbox/outbox/transports/whatsapp"
+	"github.com/lib/pq"
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/mysql"
 	"gorm.io/driver/postgres"
@@ -146,6 +148,26 @@ func TestARenderWaitsForAPrimaryButNotForWrongSettings(t *testing.T) {
 		"sslmode=require": outbox.StatusRejected, // this server has no TLS
 	} {
 		db := rig.OpenGorm(t, postgres.Open(server+"?"+settings), gorm.Config{DisableAutomaticPing: true})
+		requireAfterRender(t, want, db.Exec("SELECT 1").Error)
+	}
+}
+
+func TestARenderWithLibPQWaitsForAServerInTheRightRole(t *testing.T) {
+	server, err := url.Parse(rig.CreateDatabase(t))
+	require.NoError(t, err)
+	const readOnly = "sslmode=disable target_session_attrs=read-write default_transaction_read_only=on"
+	for settings, want := range map[string]outbox.Status{
+		readOnly: outbox.StatusPending,
+		readOnly + " host=" + server.Hostname() + "," + server.Hostname(): outbox.StatusPending,
+		"sslmode=disable target_session_attrs=read-only":                  outbox.StatusPending,
+		"sslmode=disable target_session_attrs=standby":                    outbox.StatusPending,
+		"sslmode=require": outbox.StatusRejected, // this server has no TLS
+	} {
+		connector, err := pq.NewConnector(fmt.Sprintf("host=%s port=%s user=%s dbname=%s %s",
+			server.Hostname(), server.Port(), server.User.Username(), server.Path[1:], settings))
+		require.NoError(t, err)
+		dialector := postgres.New(postgres.Config{Conn: sql.OpenDB(connector)})
+		db := rig.OpenGorm(t, dialector, gorm.Config{DisableAutomaticPing: true})
 		requireAfterRender(t, want, db.Exec("SELECT 1").Error)
 	}
 }
