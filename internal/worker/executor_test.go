@@ -16,6 +16,7 @@ import (
 func TestAMailServersPolicyIsNotLoggedAsBadCredentials(t *testing.T) {
 	for code, login := range map[string]bool{
 		"550 5.7.1": false, "554": false, "535 5.7.8": true, "554 5.7.8": true, "530": true, "55001": true,
+		"550 5.7.30": false, // Exchange Online refuses the login method
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeStore()
@@ -29,6 +30,7 @@ func TestAMailServersPolicyIsNotLoggedAsBadCredentials(t *testing.T) {
 			text := strings.Join(lines(), "\n")
 			require.Equal(t, login, strings.Contains(text, "credentials are missing or invalid"), code)
 			require.Equal(t, !login, strings.Contains(text, "the mail server refused a message"), code)
+			require.Equal(t, !login, strings.Contains(text, "login methods"), code)
 			require.Equal(t, "credentials", f.records[1].category)
 		})
 	}
