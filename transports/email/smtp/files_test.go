@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"mime"
 	"mime/multipart"
+	"slices"
 	"strings"
 	"testing"
 
@@ -104,5 +105,22 @@ func TestFiles(t *testing.T) {
 				require.Equal(t, c.want, leaves(t, " "+strings.TrimPrefix(kind, "multipart/"), contentType, m.Body))
 			}
 		})
+	}
+}
+
+// A file is written in lines of 76 characters, whether or not it is large enough to be streamed.
+func TestTheLinesOfAFile(t *testing.T) {
+	server := startServer(t, false, nil)
+	sender := plainSender(t, server.port)
+	for i, size := range []int{57, 16 << 10, 16<<10 + 1, 57*1000 - 1, 57 * 1000, 57*1000 + 1} {
+		e := mail()
+		e.Files = []email.File{{Name: "a.pdf", ContentType: "application/pdf", Content: bytesOf(size)}}
+		_, err := sender.Send(t.Context(), e)
+		require.NoError(t, err)
+		want := "\r\n\r\n"
+		for line := range slices.Chunk(e.Files[0].Content, 57) {
+			want += base64.StdEncoding.EncodeToString(line) + "\r\n"
+		}
+		require.True(t, strings.Contains(server.got()[i].content, want+"\r\n--"), size)
 	}
 }
