@@ -99,6 +99,7 @@ var outboxes = []Definition{
 		Name: "outbox-topics-fair", About: "ten topics, Plugin{Fair: true} and 1 tenant",
 		Cases: []string{"W-topics"}, Open: outboxConfig{tenants: 1, topics: 10}.open,
 	},
+	outboxByClaim,
 }
 
 // walks are the cases for fair claims, and keyWalks those for ordering keys.

@@ -29,6 +29,7 @@ var limits = []Definition{
 		Cases: []string{"C", "D", "X"}, Open: rawHot.open,
 	},
 	rawInGORM,
+	rawByClaim,
 }
 
 // rawInGORM is the least that a message can add to a transaction of GORM, if its id is returned.

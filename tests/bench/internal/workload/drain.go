@@ -49,11 +49,22 @@ func handled(name string, takes time.Duration, messages func(Sizes) int) Case {
 	}
 }
 
+// claims is the case K: a drain by goroutines that record each message with a call of its own.
+var claims = []Case{{
+	Table: report.Table{
+		Case: "K", About: "drain by 8 goroutines that claim 100 messages and complete each",
+		Columns: drainColumns, Against: []string{rawByClaim},
+	},
+	measure: func(ctx context.Context, s *trial.Session, z Sizes) (values, error) {
+		return drained(ctx, s, z, 1, trial.Task{Until: z.Messages / 2, Concurrency: 8})
+	},
+}}
+
+var drainColumns = append([]report.Column{{Title: "msg/s", Key: Rate, Range: true}}, costColumns...)
+
 func drainTable(name, about, peer string) report.Table {
 	return report.Table{
-		Case: name, About: about,
-		Columns: append([]report.Column{{Title: "msg/s", Key: Rate, Range: true}}, costColumns...),
-		Against: []string{"raw-lease", peer},
+		Case: name, About: about, Columns: drainColumns, Against: []string{"raw-lease", peer},
 	}
 }
 

@@ -12,6 +12,7 @@ const (
 	scheduled           = "outbox-all"
 	raw, rawMySQL       = "raw-lease", "raw-mysql"
 	rawGORM             = "raw-gorm"
+	byClaim, rawByClaim = "outbox-claim", "raw-gorm-claim"
 	river, watermill    = "river-tuned", "watermill-tuned"
 	plainGORM, plainPgx = "no-outbox-gorm", "no-outbox-pgx"
 )
@@ -67,6 +68,7 @@ func Targets() []report.Target {
 			Aim: 0.95,
 		},
 		{Name: "F-other ÷ F-plain", Top: rate("F-other", ours), Bottom: rate("F-plain", ours), Floor: 0.85, Aim: 0.95},
+		{Name: "K: ÷ raw-gorm-claim", Top: rate("K", byClaim), Bottom: rate("K", rawByClaim), Floor: 0.45, Aim: 0.6},
 		{Name: "X: second round ÷ first", Top: ref("X", ours, SecondFirst), Floor: 0.8, Aim: 0.95},
 		{Name: "X: last tenth ÷ first", Top: ref("X", ours, LastFirst), Floor: 0.8, Aim: 0.95},
 		{Name: "G1: statements/s", Top: ref("G1", "outbox", StatementsS), AtMost: true, Floor: 2, Aim: 1},

@@ -79,7 +79,7 @@ var costColumns = []report.Column{
 func All() []Case {
 	local := slices.Concat(
 		enqueues, bulks, drains, handlers, providers, latencies, backlogs, snapshots, idles, lives,
-		bursts,
+		bursts, claims,
 	)
 	moved := append([]Case{drains[0]}, lives...)
 	return slices.Concat(
