@@ -1,10 +1,15 @@
 package smtp
 
 import (
+	"context"
 	"errors"
+	"maps"
 	"net/textproto"
 	"regexp"
-	"slices"
+	"sync"
+	"time"
+
+	"github.com/gorm-outbox/outbox/internal/handback"
 )
 
 // A connection is spent if the server refuses every further email on it, but would accept them on
@@ -13,27 +18,48 @@ import (
 
 // refusal is a reply without its text, which can differ for each email.
 type refusal struct {
-	at     stage
-	code   int
-	status string
+	at               stage
+	code             int
+	status           string
+	blamesConnection bool
 }
 
-// spent reports whether the email should be tried on a new connection after err.
-func (c *conversation) spent(err error) bool {
+// uncured remembers the refusals that new connections have got too. It forgets each after maxAge,
+// because a server can use the same reply for an outage and for its limit.
+type uncured struct {
+	mu    sync.Mutex
+	until map[refusal]time.Time
+}
+
+func (u *uncured) add(r refusal) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(u.until, func(_ refusal, until time.Time) bool { return !now.Before(until) })
+	if u.until == nil {
+		u.until = map[refusal]time.Time{}
+	}
+	u.until[r] = now.Add(maxAge)
+}
+
+func (u *uncured) has(r refusal) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return time.Now().Before(u.until[r])
+}
+
+// spent reports whether a reused connection may be spent, after it has returned err.
+func (s *Sender) spent(c *conversation, err error) bool {
 	r, ok := c.curable(err)
-	return ok && !slices.Contains(c.link.uncured, r)
+	return ok && !s.uncured.has(r)
 }
 
-// remember gives a new connection the uncured refusals of the one that it replaces, and adds err,
-// the result of its first email.
-func (c *conversation) remember(uncured []refusal, err error) {
-	if c.link == nil {
-		return
-	}
-	if r, ok := c.curable(err); ok && !slices.Contains(uncured, r) {
-		uncured = append(uncured, r)
-	}
-	c.link.uncured = uncured
+// hasTimeToRepeat reports whether the email may be tried again after a refusal that took this long.
+// A repeat that is cut off would turn a clear refusal into an unknown outcome. So would a second
+// slow refusal that leaves a fallback too little time.
+func (c *conversation) hasTimeToRepeat(ctx context.Context, took time.Duration) bool {
+	delaysFallback := !c.readyBy.IsZero() && 3*took > time.Until(c.readyBy)
+	return !delaysFallback && !handback.BatchEnds(ctx, c.began)
 }
 
 // curable returns the refusal of MAIL FROM, RCPT TO or DATA, and whether a new connection may cure
@@ -47,20 +73,21 @@ func (c *conversation) curable(err error) (refusal, bool) {
 		return refusal{}, false
 	}
 	r := newReply(c.at, said, c.to)
-	return refusal{r.at, r.code, r.status}, r.mayConcernConnection()
+	blames := sessionText.MatchString(r.text)
+	return refusal{r.at, r.code, r.status, blames}, !r.crowded() && (blames || !r.namesOtherCause())
 }
 
 var (
 	// sessionText matches a reply that blames the connection, whatever its codes suggest.
 	sessionText = regexp.MustCompile(`(?i)\b(per|this|one|single|current|same)[ -](smtp )?` +
 		`(session|connection)\b|\b(session|connection)\b.{0,12}\blimit\b|\breconnect\b`)
-	// addressStatus matches the enhanced codes about an address or a mailbox.
-	addressStatus = regexp.MustCompile(`^.\.[12]\.`)
+	// otherStatus matches the enhanced codes about an address, a mailbox, and a mail system that is
+	// full or accepts no messages (RFC 3463).
+	otherStatus = regexp.MustCompile(`^.\.([12]\.|3\.[12]$)`)
 )
 
-// mayConcernConnection reports whether the reply blames the connection, or names no other cause.
-func (r reply) mayConcernConnection() bool {
-	other := r.accountLimit() > 0 || r.aboutMessage() != "" || r.greylisted() || r.mailboxFull() ||
-		addressStatus.MatchString(r.status)
-	return !r.crowded() && (!other || sessionText.MatchString(r.text))
+// namesOtherCause reports whether the reply is about something that a new connection cannot change.
+func (r reply) namesOtherCause() bool {
+	return r.accountLimit() > 0 || r.aboutMessage() != "" || r.greylisted() || r.mailboxFull() ||
+		otherStatus.MatchString(r.status)
 }
