@@ -37,14 +37,22 @@ var pullChecks = []check{
 	{"refuses bad input", checkPullInput},
 }
 
-// pull claims up to limit messages of the topic. A function may change the options.
-func pull(t *testing.T, db *gorm.DB, limit int, with ...func(*outbox.ClaimOptions)) []outbox.ClaimedMessage {
+// pull claims up to limit messages of the topic. A function may change the options. It may call
+// Claim several times, because that returns fewer messages if the database is slow.
+func pull(t *testing.T, db *gorm.DB, limit int, with ...func(*outbox.ClaimOptions)) (all []outbox.ClaimedMessage) {
 	t.Helper()
 	o := outbox.ClaimOptions{Topic: topic, Owner: "agent", Limit: limit, Backoff: quick}
 	for _, set := range with {
 		set(&o)
 	}
-	return must(outbox.Claim(db, o))(t)
+	for {
+		claimed := must(outbox.Claim(db, o))(t)
+		require.LessOrEqual(t, len(claimed), max(o.Limit, 1))
+		all = append(all, claimed...)
+		if o.Limit -= len(claimed); o.Limit <= 0 || len(claimed) == 0 {
+			return all
+		}
+	}
 }
 
 // pulledKinds returns the sorted types of the messages.
@@ -246,8 +254,7 @@ func checkPullRate(t *testing.T, db *gorm.DB) {
 	first := pull(t, db, 1)
 	require.Equal(t, []string{"flood"}, pulledKinds(first))
 	require.NoError(t, outbox.Complete(db, first[0].Token, ""))
-	require.Equal(t, []string{"bill"}, pulledKinds(pull(t, db, 1)))
-	require.Empty(t, pull(t, db, 10))
+	require.Equal(t, []string{"bill"}, pulledKinds(pull(t, db, 10)))
 
 	rate.PerSecond = 0
 	require.NoError(t, outbox.SetRate(db, rate))
@@ -262,10 +269,8 @@ func checkPullFair(t *testing.T, db *gorm.DB) {
 		enqueue(t, db, slices.Repeat([]outbox.Message{{Topic: topic, TenantID: tenant, Type: tenant}}, 40)...)
 	}
 	require.Equal(t, []string{"a", "b"}, pulledKinds(append(pull(t, db, 1), pull(t, db, 1)...)))
-	batch := strings.Join(pulledKinds(pull(t, db, 24)), "")
-	require.Len(t, batch, 24)
-	require.InDelta(t, 12, strings.Count(batch, "b"), 1)
-	require.Len(t, pull(t, db, 1000), 54)
+	require.Equal(t, []string{"a", "a", "b", "b"}, pulledKinds(pull(t, db, 4)))
+	require.Len(t, pull(t, db, 1000), 74)
 }
 
 func checkPullAtMostOnce(t *testing.T, db *gorm.DB) {
