@@ -22,7 +22,8 @@ type ClaimOptions struct {
 	// Limit is the maximum number of messages, from 1 to 1000. Defaults to 1.
 	Limit int
 	// Lease is the time to deliver all of the messages, from 5 seconds to 24 hours. It cannot be
-	// extended. Defaults to 2 minutes.
+	// extended. After it, other callers get the same messages, so a late delivery can be a
+	// duplicate or out of order. Defaults to 2 minutes.
 	Lease time.Duration
 	// Backoff sets the delay after [Fail], with the defaults of [ProcessorConfig].Backoff.
 	Backoff policy.Backoff
