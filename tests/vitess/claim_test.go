@@ -15,9 +15,9 @@ import (
 func TestClaimWorksOnEachShard(t *testing.T) {
 	gate := newShop(t)
 	for _, tenant := range tenants {
-		rig.Enqueue(t, gate, rig.Keyed("x", tenant, "1"))
+		rig.Enqueue(t, gate, rig.Keyed("x", tenant, "1"), rig.Keyed("x", tenant, "2"))
 	}
-	o := outbox.ClaimOptions{Topic: "email", Owner: "agent", Limit: 2}
+	o := outbox.ClaimOptions{Topic: "email", Owner: "agent", Limit: 10}
 	_, err := outbox.Claim(gate, o)
 	require.ErrorContains(t, err, "all shards")
 
@@ -26,10 +26,15 @@ func TestClaimWorksOnEachShard(t *testing.T) {
 		shards[i] = open(t, name, "&interpolateParams=true")
 		require.NoError(t, shards[i].Use(outbox.Plugin{SkipMigrate: true}))
 	}
+	want := [2][]string{{"a", "a"}, {"b", "b", "c", "c", "d", "d"}}
 	for i, shard := range shards {
 		messages, err := outbox.Claim(shard, o)
 		require.NoError(t, err)
-		require.Len(t, messages, 2)
+		var claimed []string
+		for _, m := range messages {
+			claimed = append(claimed, m.TenantID)
+		}
+		require.ElementsMatch(t, want[i], claimed)
 		token := messages[0].Token
 		require.ErrorContains(t, outbox.Complete(gate, token, ""), "all shards")
 		require.ErrorIs(t, outbox.Complete(shards[1-i], token, ""), outbox.ErrLeaseLost)

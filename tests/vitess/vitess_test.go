@@ -21,7 +21,7 @@ import (
 	"gorm.io/gorm"
 )
 
-// tenants are on both shards: a and c on one, b and d on the other.
+// tenants are on both shards: a on -80, and the others on 80-.
 var tenants = []string{"a", "b", "c", "d"}
 
 // oneShard makes Vitess refuse a transaction that needs two shards.
