@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -121,17 +120,11 @@ func (l *pull) walk(ctx context.Context, from source) error {
 			return err
 		}
 		if whole && !from.ordered {
+			// Rounding up would leave too little for the last tenants of every pass.
 			share = largestShare(l.request.Limit / tenants)
 		}
 	}
 	return nil
-}
-
-// largestShare rounds down to one of shares. Rounding up would leave too little for the last
-// tenants of every pass.
-func largestShare(most int) int {
-	above, _ := slices.BinarySearch(shares, most+1)
-	return shares[max(above-1, 0)]
 }
 
 // pass claims up to share records of each ordering key or tenant, from a position to the last. It
