@@ -4,13 +4,11 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
-	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -87,12 +85,6 @@ func TestAlertsOfAnAgent(t *testing.T) {
 	_, err := command()
 	assert.NoError(t, err)
 	for _, c := range agents {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			s := &shop{dsn: virtual.Create(t, "postgres"), perMinute: 2}
-			var expected []expectation
-			synctest.Test(t, func(t *testing.T) { expected = c.play(t, s) })
-			s.samples.evaluate(t, expected...)
-		})
+		t.Run(c.name, func(t *testing.T) { c.test(t, false) })
 	}
 }

@@ -28,16 +28,6 @@ func claim(t *testing.T, db *gorm.DB, limit int) []outbox.ClaimedMessage {
 	return messages
 }
 
-// beforeStatement calls a function with the text of each statement, before the statement is sent.
-type beforeStatement func(sql string)
-
-func (f beforeStatement) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
-	f(q.SQL)
-	return ctx
-}
-
-func (beforeStatement) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
-
 // With AtMostOnce, a message that stayed leased to nobody would fail without being sent.
 func TestARequestThatEndsDuringClaimCostsNoAttempt(t *testing.T) {
 	t.Parallel()
@@ -49,7 +39,7 @@ func TestARequestThatEndsDuringClaimCostsNoAttempt(t *testing.T) {
 				defer cancel()
 				leased := 0
 				db := r.Open(func(c *pgx.ConnConfig) {
-					c.Tracer = beforeStatement(func(sql string) {
+					c.Tracer = rig.BeforeStatement(func(sql string) {
 						leased = max(leased, r.Count("status = 'processing'"))
 						if strings.Contains(sql, "SKIP LOCKED") {
 							cancel()
@@ -105,7 +95,7 @@ func TestARefusedHeartbeatStopsNoClaimAndIsRepeatedRarely(t *testing.T) {
 	rig.Bubble(t, func(t *testing.T, r *rig.Rig) {
 		beats := 0
 		db := r.Open(func(c *pgx.ConnConfig) {
-			c.Tracer = beforeStatement(func(sql string) { beats += strings.Count(sql, "outbox_workers") })
+			c.Tracer = rig.BeforeStatement(func(sql string) { beats += strings.Count(sql, "outbox_workers") })
 		})
 		r.Exec("DROP TABLE outbox_workers")
 		r.Enqueue(11, outbox.Message{})

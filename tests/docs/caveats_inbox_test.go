@@ -72,16 +72,6 @@ func TestAConsumedEnvelopeIsNotReplayed(t *testing.T) {
 	}
 }
 
-// beforeStatement is a tracer that sees each statement before it runs.
-type beforeStatement func(statement string)
-
-func (f beforeStatement) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
-	f(q.SQL)
-	return ctx
-}
-
-func (beforeStatement) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
-
 func TestApplyRetentionScansTheInboxFromItsStart(t *testing.T) {
 	r := rig.New(t)
 	r.Exec(`INSERT INTO outbox_processed (consumer, message_id, tenant_id, processed_at)
@@ -93,7 +83,7 @@ func TestApplyRetentionScansTheInboxFromItsStart(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		db := r.Open(func(c *pgx.ConnConfig) {
-			c.Tracer = beforeStatement(func(statement string) {
+			c.Tracer = rig.BeforeStatement(func(statement string) {
 				if strings.Contains(statement, `DELETE FROM "outbox_processed"`) {
 					if chunks--; chunks == 0 {
 						cancel()

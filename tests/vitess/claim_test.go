@@ -21,11 +21,7 @@ func TestClaimWorksOnEachShard(t *testing.T) {
 	_, err := outbox.Claim(gate, o)
 	require.ErrorContains(t, err, "all shards")
 
-	var shards [2]*gorm.DB
-	for i, name := range []string{"shop:-80", "shop:80-"} {
-		shards[i] = open(t, name, "&interpolateParams=true")
-		require.NoError(t, shards[i].Use(outbox.Plugin{SkipMigrate: true}))
-	}
+	shards := openShards(t)
 	want := [2][]string{{"a", "a"}, {"b", "b", "c", "c", "d", "d"}}
 	for i, shard := range shards {
 		messages, err := outbox.Claim(shard, o)

@@ -47,6 +47,16 @@ func newShop(t *testing.T) *gorm.DB {
 	return db
 }
 
+// openShards returns a handle with the plugin for each shard of the shop.
+func openShards(t *testing.T) (shards [2]*gorm.DB) {
+	t.Helper()
+	for i, name := range []string{"shop:-80", "shop:80-"} {
+		shards[i] = open(t, name, "&interpolateParams=true")
+		require.NoError(t, shards[i].Use(outbox.Plugin{SkipMigrate: true}))
+	}
+	return shards
+}
+
 func TestTheApplicationStaysOnOneShard(t *testing.T) {
 	db := newShop(t)
 	require.NoError(t, db.Exec("CREATE TABLE IF NOT EXISTS orders (id bigint PRIMARY KEY, tenant_id varchar(255) NOT NULL)").Error)
@@ -154,11 +164,7 @@ func TestAShardWithoutAProcessorDelaysNoOther(t *testing.T) {
 	for _, tenant := range tenants {
 		rig.Enqueue(t, gate, rig.Keyed("x", tenant, "1"))
 	}
-	var shards [2]*gorm.DB
-	for i, name := range []string{"shop:-80", "shop:80-"} {
-		shards[i] = open(t, name, "&interpolateParams=true")
-		require.NoError(t, shards[i].Use(outbox.Plugin{SkipMigrate: true}))
-	}
+	shards := openShards(t)
 	var meanwhile outbox.Summary
 	var once sync.Once
 	late := rig.Drain(t, shards[0], outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {

@@ -44,6 +44,20 @@ func (l *StatementLog) Take() []pgx.TraceQueryStartData {
 	return taken
 }
 
+// BeforeStatement is a tracer that gets the text of each statement, before the statement is sent.
+type BeforeStatement func(statement string)
+
+// TraceQueryStart implements pgx.QueryTracer.
+func (f BeforeStatement) TraceQueryStart(
+	ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData,
+) context.Context {
+	f(data.SQL)
+	return ctx
+}
+
+// TraceQueryEnd implements pgx.QueryTracer.
+func (BeforeStatement) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
 // OpenRecorded opens a pool whose statements are recorded.
 func OpenRecorded(
 	t testing.TB, dsn string, cfg gorm.Config, options ...Option,
