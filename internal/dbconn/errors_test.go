@@ -103,6 +103,13 @@ func mysqlFailure(number uint16, state string) error {
 	return fmt.Errorf("x: %w", errors.Join(nil, err))
 }
 
+// The store has already retried a deadlock on MySQL.
+func TestADeadlockOnMySQLIsNoSerializationFailure(t *testing.T) {
+	require.True(t, SerializationFailure(fmt.Errorf("x: %w", errors.Join(nil, coded("40001")))))
+	require.False(t, SerializationFailure(mysqlFailure(MySQLDeadlock, "40001")))
+	require.False(t, SerializationFailure(nil))
+}
+
 func TestMySQLErrors(t *testing.T) {
 	tests := []struct {
 		number                                 uint16
