@@ -44,6 +44,24 @@ func startAgent(s *shop) {
 
 var agentOptions = outbox.ClaimOptions{Topic: topic, Owner: "till-3", Limit: 10}
 
+// givesBack returns a cause: an agent gives every message back.
+func givesBack(f policy.Failure) func(*shop) {
+	f.Unattempted = true
+	return func(s *shop) {
+		startAgent(s)
+		s.respond(func(outbox.Delivery) error { return f })
+	}
+}
+
+// twoMessages returns a cause like the given one, in a shop that then enqueues only two messages.
+func twoMessages(cause func(*shop)) func(*shop) {
+	return func(s *shop) {
+		cause(s)
+		s.perMinute = 0
+		s.enqueue(2, outbox.Message{})
+	}
+}
+
 var agents = []situation{
 	{name: "a working agent", cause: startAgent, lasts: 30},
 	{name: "an idle agent", cause: func(s *shop) { startAgent(s); s.perMinute = 0 }, lasts: 30},
@@ -54,6 +72,30 @@ var agents = []situation{
 			startAgent(s)
 			fail(1, outbox.Message{}, policy.CategoryNetwork)(s)
 		},
+	},
+	{
+		name: "a printer without paper", lasts: 18,
+		cause:  givesBack(policy.Failure{Category: "printer", Code: "no_paper", RetryAfter: time.Minute}),
+		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: (*shop).repair, clears: 5,
+	},
+	{
+		name: "an agent that gives messages back with a code", lasts: 18,
+		cause:  twoMessages(givesBack(policy.Failure{Code: "no_paper"})),
+		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: (*shop).repair,
+	},
+	{
+		name: "an agent that gives messages back with a delay", lasts: 18,
+		cause:  twoMessages(givesBack(policy.Failure{RetryAfter: 5 * time.Minute})),
+		alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: (*shop).repair, clears: 6,
+	},
+	{name: "an agent that gives no reason", cause: twoMessages(givesBack(policy.Failure{})), lasts: 18},
+	{
+		name: "an agent with quiet hours", lasts: 18,
+		cause: givesBack(policy.Failure{Category: policy.CategoryDeferred, Code: "night", RetryAfter: time.Hour}),
+	},
+	{
+		name: "an agent with a limit", lasts: 18,
+		cause: twoMessages(givesBack(policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: time.Minute})),
 	},
 	{
 		name: "an agent that has died", lasts: 22,
