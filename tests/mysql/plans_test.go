@@ -177,3 +177,44 @@ func aClaimByKeyOrTenantReadsLittleMore(t *testing.T, database newDatabase) {
 		})
 	}
 }
+
+// A claim needs only the first records of a key, however many wait behind them.
+func TestAnOrderedClaimDoesNotReadTheBacklogOfItsKeys(t *testing.T) {
+	onBoth(t, anOrderedClaimDoesNotReadTheBacklogOfItsKeys)
+}
+
+func anOrderedClaimDoesNotReadTheBacklogOfItsKeys(t *testing.T, database newDatabase) {
+	const keys, backlog, messages = 10, 10_000, 30
+	db := open(t, database(t), nil)
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	message := rig.Mail("x")
+	message.OrderingKey = "key-0"
+	rig.Enqueue(t, db, message)
+	count(t, db, backlog)
+	rig.Exec(t, db, `
+INSERT INTO outbox (topic, type, recipient, payload, message_id, status, due_at, attempts, max_attempts,
+	created_at, updated_at, ordering_key)
+SELECT topic, type, recipient, payload, message_id, status, due_at, attempts, max_attempts,
+	created_at, updated_at, concat('key-', seq % ?)
+FROM (SELECT * FROM outbox ORDER BY id LIMIT 1) AS o, seq`, keys)
+	rig.Exec(t, db, "ANALYZE TABLE outbox")
+	pool, err := db.DB()
+	require.NoError(t, err)
+	pool.SetMaxOpenConns(1) // whose counters are read
+
+	// MySQL plans a claim of one key differently, because it then knows the key.
+	for _, limit := range []int{1, keys} {
+		before := rowsRead(t, db)
+		for range messages / limit {
+			claimed, err := outbox.Claim(db, outbox.ClaimOptions{Topic: message.Topic, Owner: "relay", Limit: limit})
+			require.NoError(t, err)
+			require.Len(t, claimed, limit)
+			for _, m := range claimed {
+				require.NoError(t, outbox.Complete(db, m.Token, ""))
+			}
+		}
+		read := (rowsRead(t, db) - before) / messages
+		t.Logf("%d rows read for each message with a Limit of %d", read, limit)
+		require.Less(t, read, 150, "rows read or sorted for each message, with %d in each key", backlog/keys)
+	}
+}
