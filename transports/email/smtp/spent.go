@@ -22,6 +22,7 @@ type refusal struct {
 	code             int
 	status           string
 	blamesConnection bool
+	copy             string // the address of a Cc or Bcc that was left out
 }
 
 // uncured remembers the refusals that new connections have got too. It forgets each after maxAge,
@@ -74,7 +75,22 @@ func (c *conversation) curable(err error) (refusal, bool) {
 	}
 	r := newReply(c.at, said, c.to)
 	blames := sessionText.MatchString(r.text)
-	return refusal{r.at, r.code, r.status, blames}, !r.crowded() && (blames || !r.namesOtherCause())
+	got := refusal{at: r.at, code: r.code, status: r.status, blamesConnection: blames}
+	return got, !r.crowded() && (blames || !r.namesOtherCause())
+}
+
+// leavesOut reports whether the email is sent without the copy that got a reply. If that blames the
+// connection, the copy is left out only once a new connection has refused the same address.
+func (c *conversation) leavesOut(r reply) bool {
+	if leftOut := r.leavesOut(); !leftOut || !r.sessionLimit() {
+		return leftOut
+	}
+	got := refusal{at: r.at, code: r.code, status: r.status, blamesConnection: true, copy: r.to}
+	if c.link.mails > 1 {
+		return c.uncured.has(got)
+	}
+	c.uncured.add(got)
+	return true
 }
 
 var (
@@ -84,7 +100,16 @@ var (
 	// otherStatus matches the enhanced codes about an address, a mailbox, and a mail system that is
 	// full or accepts no messages (RFC 3463).
 	otherStatus = regexp.MustCompile(`^.\.([12]\.|3\.[12]$)`)
+	// addressStatus matches the enhanced codes that name a specific fault of an address.
+	addressStatus = regexp.MustCompile(`^.\.1\.[1-9]`)
 )
+
+// sessionLimit reports whether a reply to RCPT TO blames the connection, and not the address. With
+// the code of an unknown address, Postfix may be quoting the server that it has asked.
+func (r reply) sessionLimit() bool {
+	return sessionText.MatchString(r.text) && !addressStatus.MatchString(r.status) &&
+		r.aboutMessage() == "" && !r.mailboxFull()
+}
 
 // namesOtherCause reports whether the reply is about something that a new connection cannot change.
 func (r reply) namesOtherCause() bool {
