@@ -22,7 +22,8 @@ type refusal struct {
 	code             int
 	status           string
 	blamesConnection bool
-	copy             string // the address of a Cc or Bcc that was left out
+	// ofCopy keeps an email with too many copies from stopping the repeats for main recipients.
+	ofCopy bool
 }
 
 // uncured remembers the refusals that new connections have got too. It forgets each after maxAge,
@@ -79,18 +80,31 @@ func (c *conversation) curable(err error) (refusal, bool) {
 	return got, !r.crowded() && (blames || !r.namesOtherCause())
 }
 
-// leavesOut reports whether the email is sent without the copy that got a reply. If that blames the
-// connection, the copy is left out only once a new connection has refused the same address.
-func (c *conversation) leavesOut(r reply) bool {
-	if leftOut := r.leavesOut(); !leftOut || !r.sessionLimit() {
-		return leftOut
+// spentAtCopy is a refusal of a Cc or Bcc that a new connection may cure.
+type spentAtCopy struct{ error }
+
+func (e spentAtCopy) Unwrap() error { return e.error }
+
+// refusedCopy returns the error with which a reply to a copy stops the email, or nil if the email
+// is sent without that copy. A reply that blames the connection leaves the copy out only once a new
+// connection has given the same reply to any recipient.
+func (c *conversation) refusedCopy(said *textproto.Error, address string) error {
+	r := newReply(c.at, said, address)
+	if !r.leavesOut() {
+		return said
 	}
-	got := refusal{at: r.at, code: r.code, status: r.status, blamesConnection: true, copy: r.to}
-	if c.link.mails > 1 {
-		return c.uncured.has(got)
+	if !r.sessionLimit() {
+		return nil
 	}
-	c.uncured.add(got)
-	return true
+	ofMain := refusal{at: r.at, code: r.code, status: r.status, blamesConnection: true}
+	ofCopy := ofMain
+	ofCopy.ofCopy = true
+	if c.link.mails == 1 {
+		c.uncured.add(ofCopy)
+	} else if !c.uncured.has(ofCopy) && !c.uncured.has(ofMain) {
+		return spentAtCopy{said}
+	}
+	return nil
 }
 
 var (
