@@ -11,15 +11,15 @@ import (
 
 // A call that PostgreSQL cannot serialize runs at most serializeTries times. The pause before the
 // next try is random, and at most serializePause times the number of tries so far. Among a dozen
-// busy callers, about one call in ten thousand needs more than 15 tries.
+// busy callers, a call occasionally needs more than 15 tries.
 const (
 	serializeTries = 40
 	serializePause = 5 * time.Millisecond
 )
 
 // Serialize runs a call of the store, and repeats it after a serialization failure until ctx ends.
-// Those are common if PostgreSQL's default isolation level is stricter than read committed. It is
-// for callers that have no loop of their own, as a processor has.
+// Those are common if PostgreSQL's default isolation level is stricter than read committed. A
+// processor does not need it, because its own loop tries again.
 //
 // The call must not run in a transaction, and must have no effect if it fails.
 func Serialize(ctx context.Context, call func() error) error {
