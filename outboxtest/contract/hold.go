@@ -286,7 +286,10 @@ func checkRateClock(t *testing.T, db *gorm.DB) {
 		sent := once(t, db, cfg).Sent
 		if passed < 0 {
 			require.LessOrEqual(t, sent, 1) // the bucket begins anew, with the tokens it has
-			enqueue(t, db, mail("of a busy topic"))
+			// Only one message may wait, because this rate can refill the bucket within a round.
+			if sent == 1 {
+				enqueue(t, db, mail("of a busy topic"))
+			}
 			elapseRate(t, db, time.Second)
 			sent = once(t, db, cfg).Sent
 		}
