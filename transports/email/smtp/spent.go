@@ -26,6 +26,11 @@ type refusal struct {
 	ofCopy bool
 }
 
+func newRefusal(r reply) refusal {
+	blames := sessionText.MatchString(r.text)
+	return refusal{at: r.at, code: r.code, status: r.status, blamesConnection: blames}
+}
+
 // uncured remembers the refusals that new connections have got too. It forgets each after maxAge,
 // because a server can use the same reply for an outage and for its limit.
 type uncured struct {
@@ -75,9 +80,8 @@ func (c *conversation) curable(err error) (refusal, bool) {
 		return refusal{}, false
 	}
 	r := newReply(c.at, said, c.to)
-	blames := sessionText.MatchString(r.text)
-	got := refusal{at: r.at, code: r.code, status: r.status, blamesConnection: blames}
-	return got, !r.crowded() && (blames || !r.namesOtherCause())
+	got := newRefusal(r)
+	return got, !r.crowded() && (got.blamesConnection || !r.namesOtherCause())
 }
 
 // spentAtCopy is a refusal of a Cc or Bcc that a new connection may cure.
@@ -96,7 +100,7 @@ func (c *conversation) refusedCopy(said *textproto.Error, address string) error 
 	if !r.sessionLimit() {
 		return nil
 	}
-	ofMain := refusal{at: r.at, code: r.code, status: r.status, blamesConnection: true}
+	ofMain := newRefusal(r)
 	ofCopy := ofMain
 	ofCopy.ofCopy = true
 	if c.link.mails == 1 {
