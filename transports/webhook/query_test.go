@@ -1,0 +1,39 @@
+package webhook_test
+
+import (
+	"io"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAQueryIsEncodedOnlyWhereItIsNotASCII(t *testing.T) {
+	const signed = `?z=a%2fb+c&a=%C3%A9;x&&list[]={"k":'v'}|^~\&bad=%zz&flag`
+	e := newEndpoint(t)
+	transport := newTransport(t, e.config())
+	for given, want := range map[string]string{
+		"/hook?shop=Café":          "/hook?shop=Caf%C3%A9",
+		"/café?店=🙂&b=%2f#fragmént": "/caf%C3%A9?%E5%BA%97=%F0%9F%99%82&b=%2f",
+		"/hook?shop=a\u00a0b":      "/hook?shop=a%C2%A0b",
+		"/hook" + signed:           "/hook" + signed,
+		"/hook" + signed + "=é":    "/hook" + signed + "=%C3%A9",
+		"/hook?":                   "/hook?",
+	} {
+		require.NoError(t, send(t, transport, e.URL+given))
+		requests := e.received()
+		require.Equal(t, want, requests[len(requests)-1].path)
+	}
+}
+
+func TestAnExcerptHidesAnEncodedQuery(t *testing.T) {
+	e := newEndpoint(t)
+	e.setAnswer(func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, "no shop "+r.FormValue("shop")+" in "+r.RequestURI)
+	})
+	cfg := e.config()
+	cfg.IncludeResponse = true
+	f := failure(t, send(t, newTransport(t, cfg), e.URL+"/hook?shop=Café"))
+	require.EqualError(t, f.Err, "HTTP 400 no shop [redacted] in [redacted]")
+}
