@@ -21,16 +21,15 @@ var mailuText = regexp.MustCompile(`(?i)^4\.2\.1 .*\bsending too many emails too
 func (r reply) mailuLimit() bool { return r.code/100 == 4 && mailuText.MatchString(r.text) }
 
 // mailuAtCopy is Mailu's limit in reply to a Cc or Bcc.
-type mailuAtCopy struct{ error }
+type mailuAtCopy struct {
+	error
+	accepted int // recipients before that one; at least 1
+}
 
 func (e mailuAtCopy) Unwrap() error { return e.error }
 
-const (
-	// recipientWait is enough for Mailu's default limit to free one recipient.
-	recipientWait = 10 * time.Minute
-	// mailuWindow is the default window, after which every wasted recipient is free again.
-	mailuWindow = 24 * time.Hour
-)
+// mailuWindow is the default window, after which every wasted recipient is free again.
+const mailuWindow = 24 * time.Hour
 
 // stop is an occasion on which Mailu has stopped an email at a copy.
 type stop struct {
@@ -38,17 +37,22 @@ type stop struct {
 	wait time.Duration
 }
 
-// next returns the stop that follows s, which is zero if there was none. A sender that has sent
-// nothing may be gone before the retry, so it cannot rely on doubling the wait.
-func (s stop) next(now time.Time, copies int, hasSent bool) stop {
-	wait := max(2*s.wait, fullWait)
+// next returns the stop that follows s, which is zero if there was none.
+func (s stop) next(now time.Time, firstWait time.Duration) stop {
 	switch {
-	case now.Sub(s.at) < fullWait: // the two emails were in flight together
+	case s.wait == 0:
+		return stop{now, firstWait}
+	case now.Sub(s.at) < s.wait: // another email, which does not show that the wait is too short
 		return s
-	case s.wait == 0 && !hasSent:
-		wait = time.Duration(1+copies) * recipientWait
 	}
-	return stop{now, min(wait, mailuWindow)}
+	return stop{now, min(2*s.wait, mailuWindow)}
+}
+
+// estimateWait returns how long all recipients take to become free, if those that were accepted
+// have taken the usual wait. The email may have found them free for another reason, so the result
+// is at most one hold.
+func estimateWait(recipients, accepted int) time.Duration {
+	return min(fullWait*time.Duration(recipients)/time.Duration(accepted), policy.MaxHold)
 }
 
 // stops remembers the last stop for each number of copies. Emails with the same number share their
@@ -68,13 +72,17 @@ func (s *stops) sent(copies int) {
 }
 
 // delay records a stop, and sets the wait in its failure.
-func (s *stops) delay(f *policy.Failure, copies int) {
+func (s *stops) delay(f *policy.Failure, copies, accepted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == nil {
 		s.last = map[int]stop{}
 	}
-	s.last[copies] = s.last[copies].next(time.Now(), copies, s.hasSent)
+	firstWait := fullWait
+	if !s.hasSent { // it may belong to a short job, and be gone before it can double the wait
+		firstWait = estimateWait(1+copies, accepted)
+	}
+	s.last[copies] = s.last[copies].next(time.Now(), firstWait)
 	f.RetryAfter = s.last[copies].wait
 	if f.RetryAfter > policy.MaxHold { // the processor would shorten it for the whole topic
 		f.RetryAlone, f.Unattempted = true, true

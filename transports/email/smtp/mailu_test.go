@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	netmail "net/mail"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,18 +14,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fullAccount is a sender to a Mailu that refuses every Cc, until free is set.
+// fullAccount is a sender to a Mailu that accepts only the first copies of each email.
 type fullAccount struct {
 	*smtp.Sender
 	t    *testing.T
-	free bool
+	free int // how many
 }
 
 func withFullAccount(t *testing.T, test func(t *testing.T, a *fullAccount)) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &fullAccount{t: t}
 		server := &limiter{refuse: func(line string, _ int) string {
-			if !a.free && strings.HasPrefix(line, "RCPT TO:<copy") {
+			var i int
+			if _, err := fmt.Sscanf(line, "RCPT TO:<copy-%d@", &i); err == nil && i >= a.free {
 				return mailuLimit
 			}
 			return ""
@@ -69,26 +69,50 @@ func TestTheWaitDoublesWhileMailuStopsAnEmailAtACopy(t *testing.T) {
 		}
 		a.requireWait(1, 5*time.Minute, false)
 
-		a.free = true
+		a.free = 10
 		a.requireSent(10)
-		a.free = false
+		a.free = 0
 		a.requireWait(10, 5*time.Minute, false)
 	})
 }
 
-func TestANewSenderWaitsForEachRecipientAtMailusLimit(t *testing.T) {
+func TestOtherEmailsDoNotLengthenAWaitAtMailusLimit(t *testing.T) {
 	withFullAccount(t, func(_ *testing.T, a *fullAccount) {
-		a.requireWait(1, 20*time.Minute, false)
-		a.requireWait(5, time.Hour, false)
-		a.requireWait(10, 110*time.Minute, true)
+		a.requireWait(20, time.Hour, false)
+		time.Sleep(time.Hour)
+		for range 5 {
+			a.requireWait(20, 2*time.Hour, true)
+			time.Sleep(20 * time.Minute)
+		}
 	})
 }
 
-func TestAFallbackSendsAnEmailThatMailuStopsAtACopy(t *testing.T) {
+func TestANewSenderEstimatesTheWaitAtMailusLimit(t *testing.T) {
+	withFullAccount(t, func(_ *testing.T, a *fullAccount) {
+		a.requireWait(1, 10*time.Minute, false)
+		a.requireWait(10, 55*time.Minute, false)
+		a.requireWait(40, time.Hour, false)
+		a.free = 9
+		a.requireWait(11, 6*time.Minute, false)
+	})
+}
+
+func TestMailusLimitKeepsNoEmailFromTheOtherSenderOfAFallback(t *testing.T) {
 	withFullAccount(t, func(t *testing.T, a *fullAccount) {
-		second := email.SenderFunc(func(context.Context, email.Email) (string, error) { return "second", nil })
-		id, err := email.Fallback(a.Sender, second).Send(t.Context(), withCopies(10))
-		require.NoError(t, err)
-		require.Equal(t, "second", id)
+		working := email.SenderFunc(func(context.Context, email.Email) (string, error) { return "other", nil })
+		down := email.SenderFunc(func(context.Context, email.Email) (string, error) {
+			return "", &policy.Failure{Category: policy.CategoryNetwork}
+		})
+		wrapped := email.SenderFunc(func(ctx context.Context, e email.Email) (string, error) { return a.Send(ctx, e) })
+		asFirst, asSecond := email.Fallback(wrapped, working), email.Fallback(down, wrapped)
+		for range 5 {
+			id, err := asFirst.Send(t.Context(), withCopies(10))
+			require.NoError(t, err)
+			require.Equal(t, "other", id)
+
+			_, err = asSecond.Send(t.Context(), withCopies(10))
+			require.Equal(t, policy.Failure{Category: policy.CategoryNetwork}, policy.FailureOf(err))
+			time.Sleep(2 * time.Hour)
+		}
 	})
 }
