@@ -21,7 +21,7 @@ var (
 type list struct {
 	release string
 	excuses []excuse
-	retried []symbol // tests with a race of their own, which today's version has corrected
+	retried []symbol // tests or their helpers with a race, which today's version has corrected
 }
 
 // excuse names a test or subtest that must fail, or a Go file that must not compile.
