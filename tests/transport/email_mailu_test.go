@@ -112,11 +112,7 @@ func (m *mailu) run(t *testing.T, poll time.Duration, test func(t *testing.T, db
 			PollInterval: poll, Logger: slog.New(slog.DiscardHandler),
 		})
 		require.NoError(t, err)
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		running.Go(func() { _ = p.Run(ctx) })
-		defer running.Wait()
-		defer cancel()
+		defer (&rig.Rig{TB: t}).Start(p)()
 		test(t, db)
 	})
 }
