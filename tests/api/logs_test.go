@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,12 +19,7 @@ var (
 func logMessages(t *testing.T) (all []string) {
 	loggers := map[string][]string{}
 	for _, dir := range []string{"internal/receiver", "amqp", "cloud/amazon", "kafka", "nats"} {
-		files, err := filepath.Glob(filepath.Join(root, "transports", dir, "*.go"))
-		require.NoError(t, err)
-		for _, file := range files {
-			if strings.HasSuffix(file, "_test.go") {
-				continue
-			}
+		for _, file := range sources(t, "transports/"+dir) {
 			for _, message := range matches(t, file, loggedMessage) {
 				loggers[message] = append(loggers[message], "transports/"+dir)
 			}
