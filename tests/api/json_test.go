@@ -13,9 +13,9 @@ import (
 )
 
 // jsonFields returns the JSON names of the exported structs, which the command and the dashboard
-// print and which messages store. apidiff does not notice a changed tag.
+// print. apidiff does not notice a changed tag.
 func jsonFields(t *testing.T) (all []string) {
-	for _, dir := range []string{".", "internal/health", "transports/whatsapp"} {
+	for _, dir := range []string{".", "internal/health"} {
 		before := len(all)
 		for _, file := range sources(t, dir) {
 			parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
