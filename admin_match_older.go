@@ -42,6 +42,9 @@ func (in *installation) matchOlder(
 func (in *installation) matchOlderExactly(
 	db *gorm.DB, m *matcher, selection store.Filter, before int64,
 ) error {
+	if selection.Indexed() && !m.Words && !m.Payloads && m.Allow == nil {
+		return in.matchOlderByStatus(db, m, selection)
+	}
 	if (m.Words || m.Payloads) && hasTimeToScan(db) {
 		exact := store.Words{Respelled: m.term.respell(selection)}
 		deadline := time.Now().Add(searchFor)
@@ -58,10 +61,24 @@ func (in *installation) matchOlderExactly(
 		}
 	}
 	guessed, err := in.guessByMessageID(db, m.byMessageID(selection), before, false)
-	for _, r := range guessed {
+	m.takeOlderRecords(guessed)
+	return err
+}
+
+// matchOlderByStatus adds the exact matches that the index of unfinished or dead records has. It is
+// not for a search with Allow, because refused matches would displace others from its one page.
+func (in *installation) matchOlderByStatus(db *gorm.DB, m *matcher, selection store.Filter) error {
+	records, _, err := store.List[Record](
+		in.store, db, selection, store.Position{}, m.Filter.Limit, m.Recipients, searchFor,
+	)
+	m.takeOlderRecords(records)
+	return err
+}
+
+func (m *matcher) takeOlderRecords(records []Record) {
+	for _, r := range records {
 		m.takeOlder([]candidate{m.reduce(r)})
 	}
-	return err
 }
 
 // byMessageID returns a selection of only the records that have the text as their message ID.

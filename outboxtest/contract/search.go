@@ -85,7 +85,5 @@ func requireSearchPages(t *testing.T, db *gorm.DB, both []int64) {
 		require.Contains(t, strings.ToLower(found.Records[0].Recipient), "ana@example.com")
 		o.After = found.Next
 	}
-	found, err := outbox.Search(db, o)
-	require.NoError(t, err)
-	require.Empty(t, found)
+	require.Zero(t, o.After.ID, "the search is complete")
 }
