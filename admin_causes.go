@@ -20,9 +20,9 @@ type TenantCount struct {
 	Count int64 `json:"count"`
 }
 
-// FailuresByCause is like [FailuresByTenant], but returns one group for each cause, with its total
-// and its ten largest tenants. Its result stays small however many tenants are failing. It scans
-// what FailuresByTenant does, and returns the same errors.
+// FailuresByCause is like [Plugin.FailuresByTenant], but returns one group for each cause, with its
+// total and its ten largest tenants. Its result stays small however many tenants are failing. It
+// scans what FailuresByTenant does, and returns the same errors.
 func FailuresByCause(db *gorm.DB, f Filter) ([]CauseFailures, error) {
 	return Plugin{}.FailuresByCause(db, f)
 }

@@ -47,11 +47,11 @@ func passLimit(t testing.TB, db *gorm.DB, form url.Values) {
 	t.Helper()
 	until, err := time.Parse(time.RFC3339Nano, form.Get("until"))
 	require.NoError(t, err)
-	now, err := outbox.Now(db)
+	now, err := outbox.Plugin{}.Now(db)
 	require.NoError(t, err)
 	require.LessOrEqual(t, until.Sub(now), time.Millisecond, "the limit lies in the future")
 	for now.Before(until) {
-		now, err = outbox.Now(db)
+		now, err = outbox.Plugin{}.Now(db)
 		require.NoError(t, err)
 	}
 }

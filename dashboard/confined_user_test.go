@@ -71,7 +71,7 @@ func TestATenantsListShowsOnlyItsOwnPauses(t *testing.T) {
 	require.NotContains(t, pageText(get(t, h, "/messages?tenant=acme&topic=email&type=sale")), "is paused")
 	require.Equal(t, "/resume?tenant=acme&topic=sms", linkTo(t, h, "/messages?tenant=acme", "Resume…"))
 
-	_, err := outbox.BeginOperation(db, outbox.Operation{Action: "cancel", Filter: outbox.Filter{Topic: "sms"}})
+	_, err := outbox.Plugin{}.BeginOperation(db, outbox.Operation{Action: "cancel", Filter: outbox.Filter{Topic: "sms"}})
 	require.NoError(t, err)
 	require.NotContains(t, pageText(get(t, h, "/messages?tenant=acme")), "Resume…", "it would send the rest")
 

@@ -114,7 +114,7 @@ func TestTheRowsAddUpToTheVerdictAndLinkToTheirMessages(t *testing.T) {
 		linked := map[string]int{}
 		for seed := range uint64(36) {
 			r := rand.New(rand.NewPCG(seed, 0))
-			now, err := outbox.Now(eu)
+			now, err := outbox.Plugin{}.Now(eu)
 			require.NoError(t, err)
 			storeRandom(t, r, eu, now)
 			var h http.Handler = single

@@ -193,7 +193,7 @@ func checkDeadLetterShared(t *testing.T, db *gorm.DB) {
 func checkDeadLetterStart(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	die := func(kind string, ago time.Duration) {
-		now, err := outbox.Now(db)
+		now, err := outbox.Plugin{}.Now(db)
 		require.NoError(t, err)
 		change(t, db, ended(outbox.StatusFailed, now.Add(-ago).UTC()), enqueue(t, db, mail(kind))[0].ID)
 	}

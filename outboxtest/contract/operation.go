@@ -18,34 +18,34 @@ import (
 func checkOperations(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	o := outbox.Operation{Action: "pause", Actor: "ana", Note: "migration", State: outbox.OperationFinished}
-	pause := must(outbox.BeginOperation(db, o))(t)
+	pause := must(outbox.Plugin{}.BeginOperation(db, o))(t)
 	o = outbox.Operation{
 		Action: "redrive", Count: 7, Rate: 2.5,
 		Filter: outbox.Filter{Topic: topic, Recipient: "ana@example.com", EndedTo: longAgo},
 	}
-	begun := must(outbox.BeginOperation(db, o))(t)
+	begun := must(outbox.Plugin{}.BeginOperation(db, o))(t)
 	require.Greater(t, begun.ID, pause.ID)
-	running := must(outbox.GetOperation(db, begun.ID))(t)
+	running := must(outbox.Plugin{}.GetOperation(db, begun.ID))(t)
 	require.Equal(t, outbox.OperationRunning, running.State)
 	require.Equal(t, topic, running.Filter.Topic)
 	require.Equal(t, longAgo, running.Filter.EndedTo)
 	require.NotContains(t, running.Filter.Recipient, "ana")
 	require.Equal(t, 2.5, running.Rate)
 	require.Nil(t, running.Ended)
-	ended, err := outbox.RunOperation(db, begun, func(db *gorm.DB, progress func(int64)) (int64, error) {
+	ended, err := outbox.Plugin{}.RunOperation(db, begun, func(db *gorm.DB, progress func(int64)) (int64, error) {
 		progress(3)
 		require.Eventually(t, func() bool {
-			return must(outbox.GetOperation(db, begun.ID))(t).Done == 3
+			return must(outbox.Plugin{}.GetOperation(db, begun.ID))(t).Done == 3
 		}, waitLimit, 50*time.Millisecond)
-		require.True(t, must(outbox.StopOperation(db, begun.ID))(t))
+		require.True(t, must(outbox.Plugin{}.StopOperation(db, begun.ID))(t))
 		<-db.Statement.Context.Done()
 		return 4, db.Statement.Context.Err()
 	})
 	require.ErrorIs(t, err, context.Canceled)
 	require.Equal(t, outbox.OperationStopped, ended.State)
-	require.False(t, must(outbox.StopOperation(db, begun.ID))(t))
-	begun = must(outbox.BeginOperation(db, o))(t)
-	_, err = outbox.RunOperation(db, begun, func(*gorm.DB, func(int64)) (int64, error) { return 0, errTest })
+	require.False(t, must(outbox.Plugin{}.StopOperation(db, begun.ID))(t))
+	begun = must(outbox.Plugin{}.BeginOperation(db, o))(t)
+	_, err = outbox.Plugin{}.RunOperation(db, begun, func(*gorm.DB, func(int64)) (int64, error) { return 0, errTest })
 	require.ErrorIs(t, err, errTest)
 
 	all := must(outbox.Operations(db, 10))(t)
@@ -59,14 +59,14 @@ func checkOperations(t *testing.T, db *gorm.DB) {
 		require.NotNil(t, o.Ended)
 		require.False(t, o.Ended.Before(o.Began))
 	}
-	_, err = outbox.GetOperation(db, begun.ID+1)
+	_, err = outbox.Plugin{}.GetOperation(db, begun.ID+1)
 	require.ErrorIs(t, err, gorm.ErrRecordNotFound)
 	o.Rate = 2.01
-	require.Equal(t, 2.01, must(outbox.GetOperation(db, must(outbox.BeginOperation(db, o))(t).ID))(t).Rate)
+	require.Equal(t, 2.01, must(outbox.Plugin{}.GetOperation(db, must(outbox.Plugin{}.BeginOperation(db, o))(t).ID))(t).Rate)
 	for _, wrong := range []outbox.Operation{
 		{}, {Action: "x", Rate: math.NaN()}, {Action: "x", Filter: outbox.Filter{Type: "a\x00"}},
 	} {
-		_, err = outbox.BeginOperation(db, wrong)
+		_, err = outbox.Plugin{}.BeginOperation(db, wrong)
 		require.ErrorIs(t, err, outbox.ErrInvalid)
 	}
 }
@@ -75,14 +75,14 @@ func checkOperations(t *testing.T, db *gorm.DB) {
 func checkLostOperation(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	o := outbox.Operation{Action: "purge"}
-	first := must(outbox.BeginOperation(db, o))(t)
+	first := must(outbox.Plugin{}.BeginOperation(db, o))(t)
 	name := table.Locate(db, outbox.Plugin{}).Table + "_operations"
 	rows := func() *gorm.DB { return table.Plain(db).Table(name) }
 	require.NoError(t, rows().Where("id = ?", first.ID).UpdateColumns(map[string]any{"updated_at": longAgo}).Error)
-	require.Equal(t, outbox.OperationLost, must(outbox.GetOperation(db, first.ID))(t).State)
+	require.Equal(t, outbox.OperationLost, must(outbox.Plugin{}.GetOperation(db, first.ID))(t).State)
 	require.NoError(t, rows().Where("id = ?", first.ID).UpdateColumns(map[string]any{"id": first.ID - 1000}).Error)
-	must(outbox.BeginOperation(db, o))(t)
-	_, err := outbox.GetOperation(db, first.ID)
+	must(outbox.Plugin{}.BeginOperation(db, o))(t)
+	_, err := outbox.Plugin{}.GetOperation(db, first.ID)
 	require.True(t, errors.Is(err, gorm.ErrRecordNotFound))
 	require.Len(t, must(outbox.Operations(db, 1000))(t), 1)
 }

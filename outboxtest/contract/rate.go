@@ -20,7 +20,7 @@ func checkSetRate(t *testing.T, db *gorm.DB) {
 	enqueue(t, db, messages...)
 	slow := outbox.TenantRate{Topic: topic, TenantID: "flood", PerSecond: 0.001, Note: "ana"}
 	require.NoError(t, outbox.SetRate(db, slow))
-	require.Equal(t, []outbox.TenantRate{slow}, must(outbox.Rates(db))(t))
+	require.Equal(t, []outbox.TenantRate{slow}, must(outbox.Plugin{}.Rates(db))(t))
 	require.Empty(t, must(outbox.Lanes(db))(t), "nothing is held")
 	rec := outboxtest.NewRecorder()
 	p := newProcessor(t, db, configure(rec))
@@ -34,7 +34,7 @@ func checkSetRate(t *testing.T, db *gorm.DB) {
 
 	slow.PerSecond = 0
 	require.NoError(t, outbox.SetRate(db, slow))
-	require.Empty(t, must(outbox.Rates(db))(t))
+	require.Empty(t, must(outbox.Plugin{}.Rates(db))(t))
 	change(t, db, dueNow)
 	p.ProcessOnce(t.Context())
 	require.Equal(t, 6, rec.Count())

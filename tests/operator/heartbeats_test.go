@@ -118,9 +118,9 @@ func TestAnOperationWhoseLastChunkHangsHasFailed(t *testing.T) {
 		defer cancel()
 		rig.WaitsForLock(t, r.DB)
 	})
-	o, err := outbox.BeginOperation(r.DB, outbox.Operation{Action: "purge"})
+	o, err := outbox.Plugin{}.BeginOperation(r.DB, outbox.Operation{Action: "purge"})
 	require.NoError(t, err)
-	o, err = outbox.RunOperation(r.DB.WithContext(ctx), o, purge(outbox.Filter{Topic: rig.Orders}))
+	o, err = outbox.Plugin{}.RunOperation(r.DB.WithContext(ctx), o, purge(outbox.Filter{Topic: rig.Orders}))
 	require.ErrorIs(t, err, context.Canceled)
 	require.Equal(t, outbox.OperationFailed, o.State, "a stopped one has an exact count")
 }

@@ -140,7 +140,7 @@ func (x *trial) callAPI(how interruption) claim {
 	defer pool.Close()
 	require.NoError(x, db.Use(outbox.Plugin{SkipMigrate: true}))
 	name, _, _ := strings.Cut(x.action.args, " ")
-	o, err := outbox.BeginOperation(x.db, outbox.Operation{Action: name, Filter: byTopic})
+	o, err := outbox.Plugin{}.BeginOperation(x.db, outbox.Operation{Action: name, Filter: byTopic})
 	require.NoError(x, err)
 	ctx, cancel := context.WithCancel(x.Context())
 	defer cancel()
@@ -152,7 +152,7 @@ func (x *trial) callAPI(how interruption) claim {
 		disconnect: x.proxy.Cut,
 	}[how])
 	defer x.proxy.OnClient(nil)
-	o, err = outbox.RunOperation(db.WithContext(ctx), o, x.action.call)
+	o, err = outbox.Plugin{}.RunOperation(db.WithContext(ctx), o, x.action.call)
 	if how == stop && err != nil {
 		assert.ErrorIs(x, err, context.Canceled)
 	}

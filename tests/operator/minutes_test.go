@@ -15,7 +15,7 @@ import (
 func TestACountInTheFutureHidesNoOther(t *testing.T) {
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		rig.Enqueue(t, db, outbox.Message{Topic: "email"}, outbox.Message{Topic: "sms"})
-		now, err := outbox.Now(db)
+		now, err := outbox.Plugin{}.Now(db)
 		require.NoError(t, err)
 		due := now.Truncate(time.Second).Add(time.Millisecond - time.Hour)
 		require.NoError(t, db.Table("outbox").Where("id > 0").Update("due_at", due).Error)

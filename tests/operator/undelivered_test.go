@@ -14,7 +14,7 @@ import (
 
 func TestTopicsThatDeliverNothingAreFound(t *testing.T) {
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
-		now, err := outbox.Now(db)
+		now, err := outbox.Plugin{}.Now(db)
 		require.NoError(t, err)
 		now = now.UTC()
 		earlier := now.Add(-16 * time.Minute)

@@ -321,7 +321,7 @@ func TestTheVerdictOnAPeriodAgreesWithAModel(t *testing.T) {
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		h, err := dashboard.New(db, dashboard.Options{Authorize: dashboard.ReadOnly, Timeout: time.Minute})
 		require.NoError(t, err)
-		now, err := outbox.Now(db)
+		now, err := outbox.Plugin{}.Now(db)
 		require.NoError(t, err)
 		verdicts := map[string]int{}
 		for seed := range uint64(60) {

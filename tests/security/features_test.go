@@ -136,7 +136,7 @@ func (r roles) inspect(t *testing.T) {
 	must(t)(outbox.Failures(db, all))
 	must(t)(outbox.TopTenants(db, "email"))
 	must(t)(outbox.Lanes(db))
-	must(t)(outbox.Rates(db))
+	must(t)(outbox.Plugin{}.Rates(db))
 	workers, err := outbox.Workers(db)
 	require.NoError(t, err)
 	require.Len(t, workers, 1)
@@ -144,14 +144,14 @@ func (r roles) inspect(t *testing.T) {
 
 func (r roles) operate(t *testing.T) {
 	db, all := r.operator, outbox.Filter{All: true}
-	operation, err := outbox.BeginOperation(db, outbox.Operation{Action: "redrive", Filter: all})
+	operation, err := outbox.Plugin{}.BeginOperation(db, outbox.Operation{Action: "redrive", Filter: all})
 	require.NoError(t, err)
-	operation, err = outbox.RunOperation(db, operation, func(db *gorm.DB, progress func(int64)) (int64, error) {
+	operation, err = outbox.Plugin{}.RunOperation(db, operation, func(db *gorm.DB, progress func(int64)) (int64, error) {
 		return outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "rejected"}, Progress: progress})
 	})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, operation.Done)
-	must(t)(outbox.StopOperation(db, operation.ID))
+	must(t)(outbox.Plugin{}.StopOperation(db, operation.ID))
 	must(t)(outbox.Operations(db, 10))
 	must(t)(outbox.ReleaseLeases(db, "worker"))
 	waiting := outbox.Filter{Topic: "batches", Statuses: []outbox.Status{outbox.StatusPending}}
