@@ -55,7 +55,7 @@ func TestTheApplicationObservesNoChange(t *testing.T) {
 	u.run("go", append([]string{"get"}, beforeTheOutbox...)...)
 	build("without")
 
-	u.run("go", "get", outbox, outbox+"/pgwake")
+	u.run("go", "get", outbox)
 	copyFile("outbox.go")
 	build("with")
 	u.requireTestedDrivers()
