@@ -78,8 +78,8 @@ func checkProviderKeys(t *testing.T, db *gorm.DB) {
 	}
 }
 
-// checkStoredProviderKeys delivers messages of release 0.1, which may have been attempted with the
-// keys of that release.
+// checkStoredProviderKeys delivers messages with NULL in replaces, which may have been attempted
+// with the keys of that release.
 func checkStoredProviderKeys(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	long := strings.Repeat("k", 200)
