@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -61,6 +62,23 @@ func TestCluster(t *testing.T) {
 	})
 	stop()
 	require.Equal(t, committed, len(mail.Deliveries()), "each message is sent once")
+	t.Run("the index of ordered claims", func(t *testing.T) { buildOrderedIndex(t, dbs[0]) })
+}
+
+// buildOrderedIndex migrates a large table that lacks the index. On Galera, its build would stop
+// the writes of all nodes.
+func buildOrderedIndex(t *testing.T, db *gorm.DB) {
+	const drop = "DROP INDEX outbox_ordered ON outbox"
+	rig.Exec(t, db, drop)
+	require.NoError(t, outbox.Migrate(db), "the table is small")
+	rig.Enqueue(t, db, slices.Repeat([]outbox.Message{rig.Mail("backlog")}, 10_000)...)
+	rig.Exec(t, db, drop)
+	err := outbox.Migrate(db)
+	if os.Getenv("OUTBOX_CLUSTER") == "galera" {
+		require.ErrorContains(t, err, "ADD INDEX `outbox_ordered`")
+	} else {
+		require.NoError(t, err)
+	}
 }
 
 // work runs a processor on each handle.

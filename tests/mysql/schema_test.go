@@ -47,7 +47,7 @@ func migrateAddsWhatAnOlderTableLacks(t *testing.T, database newDatabase) {
 					"DROP INDEX `" + table + "_external`",
 				"ALTER TABLE `" + table + "` DROP COLUMN headers, DROP COLUMN external_id",
 				"DROP TABLE `" + table + "_processed`",
-				"ALTER TABLE `" + table + "` DROP INDEX `" + table + "_order`, DROP COLUMN open_key",
+				"ALTER TABLE `" + table + "` DROP INDEX `" + table + "_ordered`, DROP COLUMN open_key",
 			} {
 				rig.Exec(t, db, damage)
 			}
@@ -56,7 +56,7 @@ func migrateAddsWhatAnOlderTableLacks(t *testing.T, database newDatabase) {
 
 			// The claim index from before ordering keys existed has the same name, as has the one of
 			// external ids from before failing messages could be found.
-			rig.Exec(t, db, "ALTER TABLE `"+table+"` DROP INDEX `"+table+"_due`, DROP INDEX `"+table+"_order`, "+
+			rig.Exec(t, db, "ALTER TABLE `"+table+"` DROP INDEX `"+table+"_due`, DROP INDEX `"+table+"_ordered`, "+
 				"DROP COLUMN open_key, ADD INDEX `"+table+"_due` (topic, sent_at, dead_at, due_at, id), "+
 				"DROP INDEX `"+table+"_external`, ADD INDEX `"+table+"_external` (external_id)")
 			require.NoError(t, p.Migrate(db))

@@ -105,7 +105,7 @@ func (c claimed) claim(atMostOnce bool) (claims []*store.Claim) {
 	switch q := c.queue; {
 	case c.ordered:
 		if c.only {
-			r.Keys = []string{"b", "a", "a"}
+			r.Keys = []string{store.Key("b", "a"), store.Key("a", "a"), store.Key("a", "a")}
 		}
 		claims, _, err = q.ClaimOrdered(ctx, r)
 	case c.byID:

@@ -107,7 +107,7 @@ func TestRecentKeysAreClaimedInOrder(t *testing.T) {
 		r := store.ClaimRequest{Topic: "email", Limit: 10, Run: 10, Lease: time.Minute, Token: "token"}
 		r.Keys, err = q.RecentKeys(t.Context(), "email", time.Hour)
 		require.NoError(t, err)
-		require.ElementsMatch(t, []string{"waits", "z"}, r.Keys)
+		require.ElementsMatch(t, []string{store.Key("waits", ""), store.Key("z", "")}, r.Keys)
 		claims, _, err := q.ClaimOrdered(t.Context(), r)
 		require.NoError(t, err)
 		require.Len(t, claims, 2)
@@ -126,7 +126,7 @@ func TestAClaimOfSomeKeysContinuesAfterOneThatIsGone(t *testing.T) {
 		}
 		r := store.ClaimRequest{
 			Topic: "email", Limit: 2, Run: 10, Lease: time.Minute, Token: "token",
-			Keys: []string{"d", "c", "b", "a"},
+			Keys: []string{store.Key("d", ""), store.Key("c", ""), store.Key("b", ""), store.Key("a", "")},
 		}
 		claims, step, err := queueOf(t, db, false).ClaimOrdered(t.Context(), r)
 		require.NoError(t, err)
