@@ -44,7 +44,9 @@ func TestScriptsNameTestsThatExist(t *testing.T) {
 				assert.NotEmpty(t, known[name], "%s names %s, which does not exist", file, name)
 			}
 			for _, match := range selector.FindAllStringSubmatch(script, -1) {
-				assert.Regexp(t, testName, match[1], "%s must select tests by their whole names", file)
+				if match[1] != "Example" { // all examples, whatever their names
+					assert.Regexp(t, testName, match[1], "%s must select tests by their whole names", file)
+				}
 			}
 		}
 	}
