@@ -9,7 +9,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -18,7 +17,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorm-outbox/outbox"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -94,18 +92,14 @@ func job(ctx context.Context) error {
 	}
 	defer closeMail()
 
-	// Both steps have a time limit, so that a backlog in one cannot starve the other.
-	delivering, cancel := context.WithTimeout(ctx, 4*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 4*time.Minute)
 	defer cancel()
-	summary := processor.ProcessAll(delivering)
+	summary := processor.ProcessAll(ctx)
 	slog.Info("delivered", "summary", summary)
-	deleting, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	_, err = outbox.ApplyRetention(deleting, db, retention)
 	if summary.Errors+summary.Lost+summary.DeadLetterErrors > 0 {
-		return errors.Join(fmt.Errorf("delivering: %s", summary), err)
+		return fmt.Errorf("delivering: %s", summary)
 	}
-	return err
+	return nil
 }
 
 // mustEnv returns a required setting, or exits. Call it only at startup.

@@ -105,7 +105,7 @@ func checkMigrateTwice(t *testing.T, db *gorm.DB) {
 	receipts := enqueue(t, db, keyed("k", "one"))
 	for i := 0; i < 2; i++ {
 		require.NoError(t, outbox.Migrate(db))
-		require.NoError(t, outbox.Plugin{}.Migrate(db))
+		require.NoError(t, outbox.Plugin{Table: outbox.DefaultTable}.Migrate(db))
 	}
 	requireSchema(t, db, outbox.DefaultTable)
 	require.Equal(t, receipts[0].ID, record(t, db, receipts[0].ID).ID)
@@ -123,7 +123,7 @@ func transactionalSchema(t *testing.T, db *gorm.DB) bool {
 }
 
 func checkMigrateInTransaction(t *testing.T, db *gorm.DB) {
-	p := outbox.Plugin{SkipMigrate: true}
+	p := outbox.Plugin{Table: outbox.DefaultTable, SkipMigrate: true}
 	require.NoError(t, db.Use(p))
 	require.False(t, hasTable(db, outbox.DefaultTable), "SkipMigrate")
 	if !transactionalSchema(t, db) {
@@ -163,7 +163,7 @@ func checkMigrateRace(t *testing.T, db *gorm.DB) {
 		go func() {
 			defer all.Done()
 			<-start
-			errs[i] = outbox.Plugin{}.Migrate(db)
+			errs[i] = outbox.Plugin{Table: outbox.DefaultTable}.Migrate(db)
 		}()
 	}
 	close(start)
@@ -243,7 +243,7 @@ func checkMigrateUpgrades(t *testing.T, db *gorm.DB) {
 	require.NoError(t, err)
 	require.Len(t, laterColumns.FindAllString(script, -1), 2)
 	execScript(t, db, laterColumns.ReplaceAllString(script, ""))
-	require.NoError(t, db.Use(outbox.Plugin{SkipMigrate: true}))
+	install(t, db, outbox.Plugin{SkipMigrate: true})
 	all := ids(enqueue(t, db, mail("one"), mail("two")))
 	change(t, db, leased(1, "created_at"), all[1])
 	require.NoError(t, outbox.Migrate(db))

@@ -55,7 +55,7 @@ func checkPauseType(t *testing.T, db *gorm.DB) {
 
 // checkPauseTypeFair does the same with fair claims.
 func checkPauseTypeFair(t *testing.T, db *gorm.DB) {
-	require.NoError(t, db.Use(outbox.Plugin{Fair: true}))
+	install(t, db, outbox.Plugin{Fair: true})
 	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: topic, Type: "newsletter"}, outbox.PauseOptions{}))
 	enqueue(t, db, mail("newsletter"), mail("reset"))
 	rec := outboxtest.NewRecorder()

@@ -6,6 +6,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
+	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 )
 
@@ -14,7 +15,8 @@ func TestASchemaInFrontGetsNoSecondOutbox(t *testing.T) {
 	r := rig.New(t)
 	r.Enqueue(1, outbox.Message{})
 	r.Exec("CREATE SCHEMA front")
-	db := r.Open(rig.Setting("search_path", "front, public"))
+	db := rig.OpenGorm(t, postgres.Open(withSettings(t, r.DB, map[string]string{"search_path": "front,public"})), gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{Table: "outbox"}))
 	require.NoError(t, outbox.Migrate(db))
 	require.EqualValues(t, 1, rig.Count(t, db, "outbox"))
 }

@@ -83,7 +83,7 @@ func TestOutboxesInOneSQLiteFileKeepApart(t *testing.T) {
 		gorm.Config{NamingStrategy: schema.NamingStrategy{TablePrefix: "pre_", SingularTable: true, NoLowerCase: true}},
 	)
 	outboxes := []outbox.Plugin{
-		{}, {Table: "outbox2"}, {Table: "Audit", Tenant: outbox.TenantColumn{Name: "who", Type: "text"}},
+		{Table: "outbox"}, {Table: "outbox2"}, {Table: "Audit", Tenant: outbox.TenantColumn{Name: "who", Type: "text"}},
 	}
 	for _, p := range outboxes {
 		require.NoError(t, db.Use(p))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
@@ -40,7 +41,7 @@ func TestANilPointerAsACallbacksErrorIsLogged(t *testing.T) {
 			Transport: rig.ByType, DeadLetter: func(*gorm.DB, outbox.Record) error { return err },
 		}}},
 		"Sink": {Transports: only, Retention: outbox.Retention{
-			Sent: 1, Sink: func(*gorm.DB, []outbox.Record) error { return err },
+			Sent: time.Second, Sink: func(*gorm.DB, []outbox.Record) error { return err },
 		}},
 		"Settings": {Transports: only, Settings: func(context.Context) (outbox.Settings, error) {
 			return outbox.Settings{}, err
