@@ -32,7 +32,7 @@ func ExampleRedrive() {
 	fmt.Println(processor.ProcessOnce(context.Background()))
 
 	// The template is fixed. Count the affected messages, then retry them, ten per second.
-	mended := outbox.RedriveOptions{Filter: outbox.Filter{Category: "template"}, Rate: 10, DryRun: true}
+	mended := outbox.RedriveOptions{Filter: outbox.Filter{Category: "template", Many: true}, Rate: 10, DryRun: true}
 	count, _ := outbox.Redrive(db, mended)
 	fmt.Println("dead", count)
 	mended.DryRun = false
@@ -90,7 +90,7 @@ func ExamplePurge() {
 
 	// Unfinished records cannot be purged.
 	_, err = outbox.Purge(
-		db, outbox.PurgeOptions{OlderThan: time.Hour, Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}}},
+		db, outbox.PurgeOptions{OlderThan: 7 * 24 * time.Hour, Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}}},
 	)
 	fmt.Println(errors.Is(err, outbox.ErrInvalid))
 	// Output:
@@ -178,7 +178,7 @@ func ExampleCancelAll() {
 	})
 
 	withdrawn, _ := outbox.CancelAll(db, outbox.CancelOptions{
-		Filter:   outbox.Filter{Topic: "email", Type: "newsletter"},
+		Filter:   outbox.Filter{Topic: "email", Type: "newsletter", Many: true},
 		Progress: func(done int64) { fmt.Println("so far", done) },
 	})
 	fmt.Println("withdrawn", withdrawn)
@@ -266,7 +266,7 @@ func ExampleRetention() {
 		Transports: map[string]outbox.Transport{"email": outbox.TransportFunc(
 			func(context.Context, outbox.Delivery) (string, error) { return "", nil },
 		)},
-		Retention: outbox.Retention{Sent: time.Millisecond, Sink: appendTo(archive)},
+		Retention: outbox.Retention{Sent: time.Second, Sink: appendTo(archive)},
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {

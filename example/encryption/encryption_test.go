@@ -115,7 +115,7 @@ func TestResetLinks(t *testing.T) {
 	require.Equal(t, "decrypt", *records()[2].LastErrorCode)
 
 	_, err = outbox.Redrive(db, outbox.RedriveOptions{
-		Filter: outbox.Filter{Topic: "email", Statuses: []outbox.Status{outbox.StatusPending}},
+		Filter: outbox.Filter{Topic: "email", Statuses: []outbox.Status{outbox.StatusPending}, Many: true},
 	})
 	require.NoError(t, err)
 	_, err = outbox.SendAgain(db, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{stored[0].ID}}})

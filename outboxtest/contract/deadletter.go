@@ -85,7 +85,7 @@ func checkDeadLetter(t *testing.T, db *gorm.DB) {
 	processAll(t, newProcessor(t, db, cfg))
 	require.Equal(t, 4, sms.Count())
 
-	_, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "bad"}})
+	_, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "bad", Many: true}})
 	require.NoError(t, err)
 	requireSummary(t, outbox.Summary{Claimed: 1, Rejected: 1}, p.ProcessOnce(context.Background()))
 	require.Equal(t, []string{"bad rejected"}, kinds(deliverAll(t, db, "sms")))
@@ -102,7 +102,7 @@ func checkDeadLetterSkips(t *testing.T, db *gorm.DB) {
 		mail("cancelled"), redacted, mail("dropped"), other, replaced, update("price", 2))
 	cancel(t, db, receipts[0].ID)
 	kill(t, db)
-	_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{Type: "redacted"}})
+	_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{Type: "redacted", Many: true}})
 	require.NoError(t, err)
 	require.True(t, revise(t, db, receipts[5].ID, outbox.Revision{Payload: 3}))
 	processAll(t, p)

@@ -102,7 +102,7 @@ func checkPausedManaged(t *testing.T, db *gorm.DB) {
 	n, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{all[outbox.StatusFailed]}}})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, n)
-	n, err = outbox.Purge(db, outbox.PurgeOptions{OlderThan: time.Hour})
+	n, err = outbox.Purge(db, outbox.PurgeOptions{OlderThan: time.Hour, Filter: outbox.Filter{All: true}})
 	require.NoError(t, err)
 	require.EqualValues(t, 4, n)
 	change(t, db, values{"expires_at": gorm.Expr("created_at")}, expired)

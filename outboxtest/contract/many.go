@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -13,9 +14,11 @@ import (
 // many are the calls that change many records in chunks.
 var many = map[string]func(db *gorm.DB, f outbox.Filter, dryRun bool, progress func(int64)) (int64, error){
 	"redrive": func(db *gorm.DB, f outbox.Filter, dryRun bool, progress func(int64)) (int64, error) {
+		f.Many = true
 		return outbox.Redrive(db, outbox.RedriveOptions{Filter: f, DryRun: dryRun, Progress: progress})
 	},
 	"cancel": func(db *gorm.DB, f outbox.Filter, dryRun bool, progress func(int64)) (int64, error) {
+		f.Many = true
 		return outbox.CancelAll(db, outbox.CancelOptions{Filter: f, DryRun: dryRun, Progress: progress})
 	},
 	"purge": func(db *gorm.DB, f outbox.Filter, dryRun bool, progress func(int64)) (int64, error) {
@@ -123,4 +126,26 @@ func checkRedriveRate(t *testing.T, db *gorm.DB) {
 			)
 		}
 	}
+}
+
+func checkCancelInParts(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	ids := ids(enqueue(t, db, mails(5)...))
+	enqueue(t, db, outbox.Message{Topic: "sms"})
+	change(t, db, values{"due_at": longAgo.Add(time.Millisecond)}, ids[4])
+	cancel := func(f outbox.Filter) (n int64) {
+		f.Many = true
+		require.NoError(t, db.Transaction(func(tx *gorm.DB) (err error) {
+			n, err = outbox.Cancel(tx, f)
+			return err
+		}))
+		return n
+	}
+	for _, want := range [][]int64{{ids[4], ids[0]}, {ids[1], ids[2]}, {ids[3]}, {}} {
+		require.EqualValues(t, len(want), cancel(outbox.Filter{Topic: topic, Limit: 2}))
+		for _, id := range want {
+			require.Equal(t, outbox.StatusCancelled, record(t, db, id).Status, "earliest due first")
+		}
+	}
+	require.Equal(t, outbox.StatusPending, outboxtest.RequireEnqueued(t, db, outboxtest.Match{Topic: "sms"}).Status)
 }

@@ -81,7 +81,7 @@ func checkOnceDied(t *testing.T, db *gorm.DB) {
 		require.Equal(t, "lease_expired", text(r.LastErrorCode))
 	}
 	// An operator decides to send the messages again.
-	n, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Category: "outcome_unknown"}})
+	n, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Category: "outcome_unknown", Many: true}})
 	require.NoError(t, err)
 	require.EqualValues(t, 2, n)
 	change(t, db, values{"expires_at": nil})

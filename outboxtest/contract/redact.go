@@ -45,7 +45,7 @@ func checkRedact(t *testing.T, db *gorm.DB) {
 		require.Contains(t, explain(t, db, id), "its content was deleted")
 	}
 
-	everything := outbox.RedriveOptions{Filter: outbox.Filter{Topic: topic}}
+	everything := outbox.RedriveOptions{Filter: outbox.Filter{Topic: topic, Many: true}}
 	require.Zero(t, must(outbox.Redrive(db, everything))(t))
 	require.Zero(t, must(outbox.SendAgain(db, everything))(t))
 	rec := outboxtest.NewRecorder()
@@ -121,6 +121,6 @@ func checkRedactLocked(t *testing.T, db *gorm.DB) {
 	if db.Name() == "sqlite" {               // has one writer, so there is no pass meanwhile
 		release(0)
 	}
-	o := outbox.CancelOptions{Filter: outbox.Filter{Topic: topic}, Progress: release}
+	o := outbox.CancelOptions{Filter: outbox.Filter{Topic: topic, Many: true}, Progress: release}
 	require.EqualValues(t, 2, must(outbox.Redact(db, o))(t))
 }

@@ -64,7 +64,7 @@ func checkUndeliveredSkips(t *testing.T, db *gorm.DB) {
 	ms := enqueue(t, db, mail("arrived"), mail("redacted"), mail("cancelled"), other)
 	cancel(t, db, ms[2].ID)
 	deliverAll(t, db, topic, "letter")
-	_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{Type: "redacted"}})
+	_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{Type: "redacted", Many: true}})
 	require.NoError(t, err)
 	for _, r := range []outbox.DeliveryReport{
 		reportFor(ms[0], outbox.ReportBounced, "Transient/General", 1), // an automatic reply
@@ -120,7 +120,7 @@ func checkUndeliveredAndDeadLetter(t *testing.T, db *gorm.DB) {
 	}
 	require.Equal(t, []string{"early pending", "between rejected", "late rejected"}, fallbacks)
 
-	_, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "early"}})
+	_, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "early", Many: true}})
 	require.NoError(t, err)
 	processAll(t, p)
 	require.Len(t, records(t, db), len(ms)+4, "a message that dies again is handled again")

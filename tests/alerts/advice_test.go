@@ -45,7 +45,7 @@ func follow(alert string, category policy.Category) func(*shop) {
 func afterOutage(s *shop) {
 	follow("OutboxFailing", policy.CategoryNetwork)(s)
 	_, err := outbox.Redrive(s.operator, outbox.RedriveOptions{
-		Filter: outbox.Filter{Topic: topic, Statuses: []outbox.Status{outbox.StatusPending}},
+		Filter: outbox.Filter{Topic: topic, Statuses: []outbox.Status{outbox.StatusPending}, Many: true},
 	})
 	require.NoError(s.t, err)
 }

@@ -24,8 +24,10 @@ func bulkCalls() []bulkCall {
 	sent := columns{"status": "'sent'", "sent_at": then}
 	dead := columns{"status": "'failed'", "dead_at": then + " + n * interval '1 ms'"}
 	retrying := columns{"attempts": "1", "due_at": "now() + interval '1 hour'"}
-	all, pending := outbox.Filter{Topic: email}, withStatus(outbox.StatusPending)
+	all, pending := outbox.Filter{Topic: email, Many: true}, withStatus(outbox.StatusPending)
+	pending.Many = true
 	purge := func(f outbox.Filter) func(db *gorm.DB, progress func(int64)) (int64, error) {
+		f.Many = true
 		return func(db *gorm.DB, progress func(int64)) (int64, error) {
 			return outbox.Purge(db, outbox.PurgeOptions{Filter: f, OlderThan: time.Minute, Progress: progress})
 		}

@@ -100,7 +100,7 @@ func TestCallsForABusyKeyReadOnlyAPartOfIt(t *testing.T) {
 	fill := func(d *database, t *testing.T, db *gorm.DB) {
 		then := fmt.Sprintf(d.ago, "86400 - n")
 		d.insert(t, db, 20_000, then, columns{
-			"ordering_key": "'busy'", "attempts": "CASE WHEN n = 1 THEN 1 ELSE 0 END",
+			"tenant_id": "''", "ordering_key": "'busy'", "attempts": "CASE WHEN n = 1 THEN 1 ELSE 0 END",
 			"failing_since": "CASE WHEN n = 1 THEN " + then + " END",
 		})
 		d.updateStatistics(t, db)

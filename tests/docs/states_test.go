@@ -96,7 +96,7 @@ func actions(t *testing.T, db *gorm.DB) []func() {
 			}))
 		}
 	}
-	all, blocking := outbox.Filter{Topic: "email"}, outbox.Filter{BlocksKey: true}
+	all, blocking := outbox.Filter{Topic: "email", Many: true}, outbox.Filter{BlocksKey: true, Many: true}
 	return []func(){
 		respond(nil), respond(io.EOF), respond(&policy.Failure{Category: policy.CategoryRejected}),
 		func() { succeeds(outbox.Redrive(db, outbox.RedriveOptions{Filter: all})) },

@@ -176,7 +176,7 @@ func TestAPurgeDoesNotWaitForACallThatTakesKeysOver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), rig.Patience)
 	defer cancel()
 	purged, err := outbox.Purge(r.DB.WithContext(ctx), outbox.PurgeOptions{
-		Before: time.Now().Add(time.Hour), Progress: func(int64) { rest() },
+		Before: time.Now().Add(time.Hour), Progress: func(int64) { rest() }, Filter: outbox.Filter{All: true},
 	})
 	require.NoError(t, err)
 	require.EqualValues(t, 2, purged)

@@ -76,7 +76,7 @@ func TestReplaceAndCancelWorkInParts(t *testing.T) {
 		first := rig.Enqueue(t, db, slices.Repeat([]outbox.Message{old, rig.Mail("other")}, 1001)...)
 		latest := rig.Enqueue(t, db, price(1))
 		require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
-			n, err := outbox.Cancel(tx, outbox.Filter{Type: "other"})
+			n, err := outbox.Cancel(tx, outbox.Filter{Type: "other", Many: true})
 			require.EqualValues(t, 1001, n)
 			return err
 		}))

@@ -205,7 +205,7 @@ func (s *shop) fallbacks() {
 	rig.Enqueue(s, s.db, outbox.Message{Type: "security_alert", Recipient: invalidNumber})
 	alert := " security_alert " + invalidNumber
 	s.expect("email"+alert, "sms"+alert, "sms"+alert) // the routed SMS, and the fallback
-	redriven, err := outbox.Redrive(s.db, outbox.RedriveOptions{Filter: outbox.Filter{Topic: "whatsapp"}})
+	redriven, err := outbox.Redrive(s.db, outbox.RedriveOptions{Filter: outbox.Filter{Topic: "whatsapp", Many: true}})
 	require.NoError(s, err)
 	require.EqualValues(s, 1, redriven)
 	s.expect()

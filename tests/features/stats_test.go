@@ -38,7 +38,7 @@ func withdrawMessages(t *testing.T, db *gorm.DB) {
 	rig.Enqueue(t, db, rig.Mail("suppressed"), rig.Mail("retried"), price)
 	p.ProcessOnce(t.Context())
 	rig.Enqueue(t, db, keyed, price, rig.Mail("redacted"))
-	_, err = outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{Type: "redacted"}})
+	_, err = outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{Type: "redacted", Many: true}})
 	require.NoError(t, err)
 	cancelled, err := outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{All: true}})
 	require.NoError(t, err)

@@ -167,13 +167,13 @@ func TestIsolation_CancelOfWhatAWorkerTookMeanwhile(t *testing.T) {
 		tx := snapshot(r, level)
 		require.Equal(r, 1, r.Processor(r.Open(), outbox.ProcessorConfig{}).ProcessOnce(r.Context()).Sent)
 
-		_, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders})
+		_, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders, Many: true})
 		require.Equal(r, "40001", rig.SQLState(err), "%v", err)
 		require.NoError(r, tx.Rollback().Error)
 		require.Equal(r, 1, r.Count("status = 'pending'"))
 
 		failures, err := untilItCommits(r.DB, level, func(tx *gorm.DB) error {
-			n, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders})
+			n, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders, Many: true})
 			require.EqualValues(r, 1, n)
 			return err
 		})

@@ -20,7 +20,7 @@ func TestIsolation_AReadOnlyDefault(t *testing.T) {
 	receipts := r.Enqueue(2, outbox.Message{})
 	require.Equal(t, 2, r.Processor(r.Open(), outbox.ProcessorConfig{}).ProcessOnce(t.Context()).Sent)
 	r.Enqueue(3, outbox.Message{})
-	everything := outbox.PurgeOptions{Before: time.Now().Add(time.Hour)}
+	everything := outbox.PurgeOptions{Before: time.Now().Add(time.Hour), Filter: outbox.Filter{All: true}}
 	makeReadOnly(r, true)
 	db := r.Open()
 

@@ -70,7 +70,7 @@ func TestIsolation_PurgeReturnsToALockedRecord(t *testing.T) {
 	eachWorkerLevel(t, func(r *rig.Rig, level rig.Option) {
 		receipts := r.Enqueue(3, outbox.Message{})
 		require.Equal(r, 3, r.Processor(r.Open(), outbox.ProcessorConfig{}).ProcessOnce(r.Context()).Sent)
-		everything := outbox.PurgeOptions{Before: time.Now().Add(time.Hour)}
+		everything := outbox.PurgeOptions{Before: time.Now().Add(time.Hour), Filter: outbox.Filter{All: true}}
 		app := r.DB.Begin()
 		found, err := outbox.RecordReport(app, arrived(receipts[1]))
 		require.NoError(r, err)

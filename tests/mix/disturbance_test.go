@@ -131,6 +131,7 @@ func (r *run) redrive(rate float64) {
 		{Statuses: []outbox.Status{outbox.StatusRejected, outbox.StatusFailed}, EndedTo: time.Now()},
 		{Statuses: []outbox.Status{outbox.StatusPending}},
 	} {
+		f.Many = true
 		_, err := outbox.Redrive(r.app, outbox.RedriveOptions{Rate: rate, Filter: f})
 		require.NoError(r.t, err)
 	}
@@ -221,7 +222,7 @@ func pause(name string, lane outbox.Lane) disturbance {
 	remove := func(r *run) {
 		if r.Huge {
 			first := r.all[slices.IndexFunc(r.all, func(m *message) bool { return m.backlog })]
-			excess := outbox.Filter{Type: backlogType, IDFrom: first.id + int64(r.Backlog)}
+			excess := outbox.Filter{Type: backlogType, IDFrom: first.id + int64(r.Backlog), Many: true}
 			_, err := outbox.CancelAll(r.app, outbox.CancelOptions{Filter: excess})
 			require.NoError(r.t, err)
 			r.mark(func(m *message) { m.withdrawn = true }, "status = 'cancelled'")

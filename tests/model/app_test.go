@@ -195,6 +195,7 @@ func (m *machine) anyID(t *rapid.T) int64 {
 // cancel withdraws waiting messages.
 func (m *machine) cancel(t *rapid.T, tx *gorm.DB) {
 	filter, selects := m.filter(t)
+	filter.Many = true
 	want := m.oracle.cancel(selects)
 	got, err := outbox.Cancel(tx, filter)
 	require.NoError(t, err)

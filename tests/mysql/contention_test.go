@@ -96,7 +96,7 @@ func aCrowdMeetsNoDeadlock(t *testing.T, database newDatabase) {
 	db, purges := connect(), make(chan struct{})
 	others.Go(func() {
 		for working.Err() == nil {
-			n, err := outbox.Purge(db, outbox.PurgeOptions{OlderThan: 100 * time.Millisecond})
+			n, err := outbox.Purge(db, outbox.PurgeOptions{Before: time.Now().Add(-100 * time.Millisecond), Filter: outbox.Filter{All: true}})
 			if err != nil {
 				t.Errorf("purge: %v", err)
 				return

@@ -124,6 +124,7 @@ func aDeadlockOfTheOutboxsOwnIsRunAgain(t *testing.T, database newDatabase) {
 		return err
 	}))
 	count(t, db, 1000)
+	rig.Exec(t, db, "UPDATE outbox_processed SET processed_at = processed_at - INTERVAL 1 HOUR")
 
 	app := rig.Begin(t, db)
 	lock := func(message int) {
@@ -134,7 +135,7 @@ func aDeadlockOfTheOutboxsOwnIsRunAgain(t *testing.T, database newDatabase) {
 	lock(all - 1)
 	purged := make(chan int64, 1)
 	go func() {
-		n, err := outbox.PurgeConsumed(db, 1)
+		n, err := outbox.PurgeConsumed(db, time.Second)
 		if err != nil {
 			t.Errorf("purge: %v", err)
 		}

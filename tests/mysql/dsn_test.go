@@ -122,7 +122,7 @@ func TestPurgeOfAQualifiedTableNeedsNoDefaultDatabase(t *testing.T) {
 		require.NoError(t, db.Use(outbox.Plugin{Table: table}))
 		rig.Enqueue(t, db, rig.Mail("x"), rig.Mail("x"))
 		require.Equal(t, 2, rig.Drain(t, db, &rig.Mailbox{}).Sent)
-		purged, err := outbox.Purge(db, outbox.PurgeOptions{OlderThan: 1})
+		purged, err := outbox.Purge(db, outbox.PurgeOptions{Before: time.Now().Add(time.Hour), Filter: outbox.Filter{All: true}})
 		require.NoError(t, err)
 		require.EqualValues(t, 2, purged)
 	})

@@ -31,11 +31,11 @@ const (
 	inTopic = "FROM outbox WHERE topic = 'email'"
 )
 
-var byTopic = outbox.Filter{Topic: "email"}
+var byTopic = outbox.Filter{Topic: "email", Many: true}
 
 var actions = []action{
 	{
-		name: "redrive", large: 1001, args: "redrive --topic email",
+		name: "redrive", large: 1001, args: "redrive --topic email --died-from 2019-01-01T00:00:00Z",
 		state:   "status = 'failed', dead_at = '2020-01-01 00:00:00'",
 		changed: "SELECT ? - count(*) " + inTopic + " AND status = 'failed'",
 		call:    redrive(byTopic),
@@ -100,18 +100,21 @@ var actions = []action{
 }
 
 func redrive(f outbox.Filter) func(*gorm.DB, func(int64)) (int64, error) {
+	f.Many = true
 	return func(db *gorm.DB, progress func(int64)) (int64, error) {
 		return outbox.Redrive(db, outbox.RedriveOptions{Filter: f, Progress: progress})
 	}
 }
 
 func cancelAll(f outbox.Filter) func(*gorm.DB, func(int64)) (int64, error) {
+	f.Many = true
 	return func(db *gorm.DB, progress func(int64)) (int64, error) {
 		return outbox.CancelAll(db, outbox.CancelOptions{Filter: f, Progress: progress})
 	}
 }
 
 func purge(f outbox.Filter) func(*gorm.DB, func(int64)) (int64, error) {
+	f.Many = true
 	return func(db *gorm.DB, progress func(int64)) (int64, error) {
 		return outbox.Purge(db, outbox.PurgeOptions{
 			Filter: f, Before: time.Now().Add(time.Hour), ChunkSize: 2, Progress: progress,

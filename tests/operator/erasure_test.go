@@ -149,7 +149,7 @@ var histories = map[string]func(s *shop) []outbox.Filter{
 		f := outbox.Filter{IdempotencyKey: "order:1"}
 		m := event(func(m *outbox.Message) { m.IdempotencyKey = f.IdempotencyKey })
 		s.enqueue(m)
-		_, err := outbox.CancelAll(s.db, outbox.CancelOptions{Filter: outbox.Filter{Type: "event"}})
+		_, err := outbox.CancelAll(s.db, outbox.CancelOptions{Filter: outbox.Filter{Type: "event", Many: true}})
 		require.NoError(s, err)
 		s.enqueue(m)
 		s.deliver()

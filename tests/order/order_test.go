@@ -150,7 +150,7 @@ func (run *orderRun) manage(ctx context.Context) {
 		require.NoError(run, err)
 		run.redriven += n
 		require.NoError(run, run.DB.Transaction(func(tx *gorm.DB) error {
-			_, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders, Limit: 1})
+			_, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders, Limit: 1, Many: true})
 			return err
 		}))
 	}

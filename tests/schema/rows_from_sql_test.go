@@ -98,7 +98,7 @@ func live(t *testing.T, db *gorm.DB, column, value string) {
 	down := func(context.Context, outbox.Delivery) (string, error) { return "", errors.New("down") }
 	require.Zero(t, rig.Drain(t, db, outbox.TransportFunc(down)).Errors)
 	inspect(t, db)
-	waiting := outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}}
+	waiting := outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}, Many: true}
 	_, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: waiting})
 	require.NoError(t, err)
 

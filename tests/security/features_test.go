@@ -147,17 +147,17 @@ func (r roles) operate(t *testing.T) {
 	operation, err := outbox.Plugin{}.BeginOperation(db, outbox.Operation{Action: "redrive", Filter: all})
 	require.NoError(t, err)
 	operation, err = outbox.Plugin{}.RunOperation(db, operation, func(db *gorm.DB, progress func(int64)) (int64, error) {
-		return outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "rejected"}, Progress: progress})
+		return outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Type: "rejected", Many: true}, Progress: progress})
 	})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, operation.Done)
 	must(t)(outbox.Plugin{}.StopOperation(db, operation.ID))
 	must(t)(outbox.Operations(db, 10))
 	must(t)(outbox.ReleaseLeases(db, "worker"))
-	waiting := outbox.Filter{Topic: "batches", Statuses: []outbox.Status{outbox.StatusPending}}
+	waiting := outbox.Filter{Topic: "batches", Statuses: []outbox.Status{outbox.StatusPending}, Many: true}
 	require.EqualValues(t, 2, mustCount(t)(outbox.Redrive(db, outbox.RedriveOptions{Filter: waiting})))
 	require.EqualValues(t, 5, mustCount(t)(outbox.CancelAll(db, outbox.CancelOptions{Filter: all})))
-	require.Positive(t, mustCount(t)(outbox.Purge(db, outbox.PurgeOptions{Before: time.Now().Add(time.Hour)})))
+	require.Positive(t, mustCount(t)(outbox.Purge(db, outbox.PurgeOptions{Before: time.Now().Add(time.Hour), Filter: outbox.Filter{All: true}})))
 	must(t)(outbox.PurgeConsumed(db, time.Hour))
 }
 

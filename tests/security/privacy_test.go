@@ -326,7 +326,7 @@ func TestNothingPrivateForOperators(t *testing.T) {
 				_, err := outbox.Cancel(tx, mine)
 				return err
 			})
-			_, err6 := outbox.Purge(w.db, outbox.PurgeOptions{OlderThan: time.Hour, Filter: outbox.Filter{TenantID: "t"}})
+			_, err6 := outbox.Purge(w.db, outbox.PurgeOptions{OlderThan: time.Hour, Filter: outbox.Filter{TenantID: "t", Many: true}})
 			_, err7 := outbox.Stats(w.db)
 			return []error{err1, err2, err3, err4, err5, err6, err7}
 		}

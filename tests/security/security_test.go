@@ -102,6 +102,7 @@ func requireHostileOperations(t *testing.T, db *gorm.DB, dead int64) {
 	for _, f := range []outbox.Filter{
 		{TenantID: everything}, {Topic: everything}, {Type: everything}, {Category: everything}, {Code: everything},
 	} {
+		f.Many = true
 		require.Zero(t, mustCount(t)(outbox.Redrive(db, outbox.RedriveOptions{Filter: f})), "%+v", f)
 		require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
 			require.Zero(t, mustCount(t)(outbox.Cancel(tx, f)), "%+v", f)
@@ -114,7 +115,7 @@ func requireHostileOperations(t *testing.T, db *gorm.DB, dead int64) {
 					db,
 					outbox.PurgeOptions{
 						Before: time.Now().Add(time.Hour),
-						Filter: outbox.Filter{Topic: f.Topic + everything, TenantID: f.TenantID},
+						Filter: outbox.Filter{Topic: f.Topic + everything, TenantID: f.TenantID, Many: true},
 					},
 				),
 			),

@@ -204,7 +204,7 @@ func TestARedriveAfterARecoverySendsEverything(t *testing.T) {
 		rig.Pass(time.Hour)
 
 		n, err := outbox.Redrive(r.DB, outbox.RedriveOptions{
-			Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}},
+			Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusPending}, Many: true},
 		})
 		require.NoError(t, err)
 		require.EqualValues(t, 200, n)

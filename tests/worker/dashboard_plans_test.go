@@ -24,7 +24,7 @@ func requireCheapDashboard(t *testing.T, r *rig.Rig, db *gorm.DB, statements *ri
 		FROM (SELECT n, now() - interval '2 hours' + n * interval '50 milliseconds' AS at FROM generate_series(1, 100000) AS n) AS dead`)
 	r.Exec("VACUUM (ANALYZE) outbox")
 	dead := []outbox.Status{outbox.StatusFailed, outbox.StatusRejected}
-	cause := outbox.Filter{Topic: "outage", Type: "type-1", Category: "network", Code: "code-7", EndedTo: time.Now()}
+	cause := outbox.Filter{Topic: "outage", Type: "type-1", Category: "network", Code: "code-7", EndedTo: time.Now(), Many: true}
 	list := func(f outbox.Filter) func() (int64, error) {
 		return func() (int64, error) {
 			page, err := outbox.List(db, outbox.ListOptions{Filter: f})
@@ -69,13 +69,13 @@ func requireCheapDashboard(t *testing.T, r *rig.Rig, db *gorm.DB, statements *ri
 			return outbox.Redrive(db, outbox.RedriveOptions{Filter: cause})
 		}, 334},
 		{"cancel preview", func() (int64, error) {
-			return outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{Topic: "outage"}, DryRun: true})
+			return outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{Topic: "outage", Many: true}, DryRun: true})
 		}, 334},
 		{"cancel", func() (int64, error) {
-			return outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{Topic: "outage"}})
+			return outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{Topic: "outage", Many: true}})
 		}, 334},
 		{"purge preview", func() (int64, error) {
-			f := outbox.Filter{Statuses: dead, Topic: "outage", Code: "code-8"}
+			f := outbox.Filter{Statuses: dead, Topic: "outage", Code: "code-8", Many: true}
 			return outbox.Purge(db, outbox.PurgeOptions{Before: time.Now(), Filter: f, DryRun: true})
 		}, 1000},
 	} {

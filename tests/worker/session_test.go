@@ -159,7 +159,7 @@ func runEveryOutcome(r *rig.Rig, db *gorm.DB) {
 func manage(r *rig.Rig, db *gorm.DB) {
 	r.Helper()
 	n, err := outbox.Redrive(
-		db, outbox.RedriveOptions{Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusFailed}}},
+		db, outbox.RedriveOptions{Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusFailed}, Many: true}},
 	)
 	require.NoError(r, err)
 	require.EqualValues(r, 1, n)
@@ -174,13 +174,13 @@ func manage(r *rig.Rig, db *gorm.DB) {
 		}))
 	}
 	require.NoError(r, db.Transaction(func(tx *gorm.DB) error {
-		_, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders})
+		_, err := outbox.Cancel(tx, outbox.Filter{Topic: rig.Orders, Many: true})
 		return err
 	}))
-	n, err = outbox.Purge(db, outbox.PurgeOptions{OlderThan: time.Microsecond})
+	n, err = outbox.Purge(db, outbox.PurgeOptions{Before: time.Now().Add(time.Hour), Filter: outbox.Filter{All: true}})
 	require.NoError(r, err)
 	require.Positive(r, n)
-	_, err = outbox.PurgeConsumed(db, time.Microsecond)
+	_, err = outbox.PurgeConsumed(db, time.Second)
 	require.NoError(r, err)
 }
 

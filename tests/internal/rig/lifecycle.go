@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -94,13 +95,14 @@ func AfterLife(t *testing.T, db *gorm.DB, p outbox.Plugin) {
 			return err
 		}))
 	}
-	purged, err := p.Purge(db, outbox.PurgeOptions{Before: time.Now().Add(time.Hour)})
+	purged, err := p.Purge(db, outbox.PurgeOptions{Before: time.Now().Add(time.Hour), Filter: outbox.Filter{All: true}})
 	require.NoError(t, err)
 	require.EqualValues(t, 5, purged)
-	require.Eventually(t, func() bool { // until the marker is older than a millisecond
-		purged, err := p.PurgeConsumed(db, time.Millisecond)
-		return err == nil && purged == 1
-	}, Patience, Tick)
+	inbox := outbox.Plugin{Table: cmp.Or(p.Table, outbox.DefaultTable) + "_processed"}
+	Exec(t, db, "UPDATE ? SET processed_at = '2020-01-01 00:00:00'", TableExpr(db, inbox))
+	purged, err = p.PurgeConsumed(db, time.Hour)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, purged)
 	require.Equal(t, outbox.Summary{}, processor.ProcessOnce(t.Context()))
 }
 
