@@ -139,14 +139,15 @@ func (c *call) count(doing string) (progress func(done int64), end func()) {
 
 // tally is the result of a command that changes records.
 type tally struct {
-	done   string // the change, also its name in JSON: "purged"
-	of     string // the singular of what was counted; empty: record
-	count  int64
-	dryRun bool
-	more   bool              // the count of a dry run has stopped at its limit
-	left   *outbox.Remainder // selected messages that a deletion has left; nil: not counted
-	copies []int64           // those of them that are copies of the selected ones
-	err    error             // why the command stopped early, or found nothing
+	done     string // the change, also its name in JSON: "purged"
+	of       string // the singular of what was counted; empty: record
+	count    int64
+	dryRun   bool
+	more     bool              // the count of a dry run has stopped at its limit
+	left     *outbox.Remainder // selected messages that a deletion has left; nil: not counted
+	copies   []int64           // those of them that are copies of the selected ones
+	mentions []int64           // other messages whose payload has the address of a deletion
+	err      error             // why the command stopped early, or found nothing
 }
 
 // report prints a tally and returns its error. After a failure it prints what was done before.
@@ -163,15 +164,30 @@ func (c *call) report(t tally) error {
 	if len(t.copies) > 0 {
 		v["copies"] = t.copies
 	}
-	if t.left != nil && t.left.Total() > 0 {
+	if len(t.mentions) > 0 {
+		v["mentions"] = t.mentions
+	}
+	if why := t.whyIncomplete(); why != "" {
 		v["complete"] = false
-		t.err = remainsError(whyRemaining(*t.left, t.copies))
+		t.err = remainsError(why)
 	}
 	err := c.print(v, func(w io.Writer) { _, _ = fmt.Fprintln(w, t.sentence(complete)) })
 	if err != nil {
 		return err
 	}
 	return t.err
+}
+
+// whyIncomplete says what a deletion has left for a person to do, or returns "".
+func (t tally) whyIncomplete() string {
+	var reasons []string
+	if t.left != nil && t.left.Total() > 0 {
+		reasons = append(reasons, whyRemaining(*t.left, t.copies))
+	}
+	if len(t.mentions) > 0 && !t.dryRun {
+		reasons = append(reasons, whyMentioned(t.mentions))
+	}
+	return strings.Join(reasons, "; also, ")
 }
 
 func (t tally) sentence(complete bool) string {

@@ -159,6 +159,9 @@ func failed() values { return dead("failed", "network", "timeout") }
 
 func rejected() values { return dead("rejected", "credentials", "401") }
 
+// diedToday moves the end of a dead record into the time that redrive takes without further flags.
+func diedToday() values { return values{"dead_at": time.Now().UTC().Add(-time.Hour)} }
+
 func retrying() values {
 	return values{
 		"attempts": 1, "failing_since": longAgo, "last_error_category": "network", "last_error_code": "refused",

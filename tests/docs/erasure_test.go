@@ -2,6 +2,7 @@ package docs
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,41 @@ func eraseSubject(db *gorm.DB, tenant, subject string) (done bool, err error) {
 	filter := outbox.Filter{TenantID: tenant, IDs: ids}
 	_, err = outbox.Redact(db, outbox.CancelOptions{Filter: filter})
 	return false, err
+}
+
+func mentions(db *gorm.DB, address string) (ids []int64, err error) {
+	search := outbox.SearchOptions{Text: address, Payloads: true}
+	for {
+		found, err := outbox.Search(db, search)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range found.Records {
+			if slices.Contains(found.Matches[r.ID], "payload") && !slices.Contains(ids, r.ID) {
+				ids = append(ids, r.ID)
+			}
+		}
+		if search.After = found.Next; search.After.ID == 0 {
+			return ids, nil
+		}
+	}
+}
+
+func TestMentionsRemainAfterAnErasureByRecipient(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		const accountant = "ana@example.test"
+		inCc := outbox.Message{Topic: "email", Recipient: "bo@example.test", Payload: map[string]any{"cc": []string{accountant}}}
+		rig.Enqueue(t, db, outbox.Message{Topic: "email", Recipient: accountant, Payload: accountant}, rig.Mail("other"))
+		var want []int64
+		for _, r := range rig.Enqueue(t, db, slices.Repeat([]outbox.Message{inCc}, 60)...) {
+			want = append(want, r.ID)
+		}
+		_, err := outbox.Redact(db, outbox.CancelOptions{Filter: outbox.Filter{Recipient: accountant}})
+		require.NoError(t, err)
+		found, err := mentions(db, accountant)
+		require.NoError(t, err)
+		require.ElementsMatch(t, want, found)
+	})
 }
 
 func fallBackWithSubject(tx *gorm.DB, r outbox.Record) error {
@@ -85,7 +121,7 @@ func erasesBySubject(t *testing.T, db *gorm.DB) {
 	rig.Enqueue(t, db, about("77", "Ana", "email"), about("77", "Ana", "whatsapp"),
 		about("770", "Bea", "sms"), about("077", "Bea", "sms"), outbox.Message{Topic: "sms", Payload: "Bea"})
 	p.ProcessAll(t.Context())
-	_, err := outbox.SendAgain(db, outbox.RedriveOptions{Filter: outbox.Filter{Topic: "email"}})
+	_, err := outbox.SendAgain(db, outbox.RedriveOptions{Filter: outbox.Filter{Topic: "email", Many: true}})
 	require.NoError(t, err)
 	p.ProcessAll(t.Context())
 	require.Equal(t, 5, mentions("Ana"), "two messages, a routed copy, a resend and a fallback")
