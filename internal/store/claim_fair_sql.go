@@ -77,7 +77,8 @@ RETURNING ` + postgresClaimed + `,
 // and reads at most 20,000 records.
 var skipIdleTenants = define[claimParams]("skipIdleTenants", texts{
 	postgres: nextDueTenant,
-	sqlite:   nextDueTenant,
+	// The first part gives the result the type of the column; see tenantText.
+	sqlite: `SELECT {tenant} FROM {table} WHERE false UNION ALL SELECT (` + nextDueTenant + `)`,
 })
 
 const nextDueTenant = `
@@ -106,16 +107,16 @@ SELECT coalesce(CAST(coalesce((SELECT tenant FROM near WHERE due = 1 ORDER BY te
 	CASE WHEN (SELECT count(*) FROM near) = 20000 THEN (SELECT tenant FROM near ORDER BY tenant DESC LIMIT 1) END)
 	AS text), '')`
 
-// selectNextTenant returns the first tenant after those of the given records, or an empty string.
+// selectNextTenant returns the first tenant after those of the given records, if there is one.
 var selectNextTenant = define[claimParams]("selectNextTenant", texts{
 	sqlite: `
 WITH claimed AS (
 	SELECT max({tenant}) AS tenant FROM {table} WHERE id IN (SELECT CAST(value AS bigint) FROM json_each(@ids))
 )
-SELECT coalesce((SELECT CAST(r.{tenant} AS text) FROM {table} AS r
-	WHERE r.topic = @topic AND r.{tenant} > (SELECT tenant FROM claimed)
-		AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
-	ORDER BY r.{tenant} LIMIT 1), '')`,
+SELECT r.{tenant} FROM {table} AS r
+WHERE r.topic = @topic AND r.{tenant} > (SELECT tenant FROM claimed)
+	AND ordering_key IS NULL AND sent_at IS NULL AND dead_at IS NULL
+ORDER BY r.{tenant} LIMIT 1`,
 })
 
 // MySQL needs several statements for a fair claim. mysql.claimFair runs them in this order.
