@@ -2,6 +2,7 @@ package worker
 
 import (
 	"database/sql"
+	"log/slog"
 	"path/filepath"
 	"testing"
 
@@ -45,7 +46,7 @@ var sqliteHandles = map[string]func(t *testing.T, pool *sql.DB, dsn string) *gor
 
 // eachFailedCommit runs a test after the commit of two messages has failed. The pool has one
 // connection, so that every statement gets the one whose transaction is still open.
-func eachFailedCommit(t *testing.T, test func(t *testing.T, db *gorm.DB, pool *sql.DB)) {
+func eachFailedCommit(t *testing.T, plugin outbox.Plugin, test func(t *testing.T, db *gorm.DB, pool *sql.DB)) {
 	rig.Needs(t, "sqlite")
 	for name, open := range sqliteHandles {
 		t.Run(name, func(t *testing.T) {
@@ -54,7 +55,7 @@ func eachFailedCommit(t *testing.T, test func(t *testing.T, db *gorm.DB, pool *s
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, pool.Close()) })
 			db := open(t, pool, dsn)
-			require.NoError(t, db.Use(outbox.Plugin{}))
+			require.NoError(t, db.Use(plugin))
 			pool.SetMaxOpenConns(1)
 			rig.Exec(t, db, "CREATE TABLE orders (id int PRIMARY KEY, parent int "+
 				"REFERENCES orders DEFERRABLE INITIALLY DEFERRED)")
@@ -75,15 +76,18 @@ func eachFailedCommit(t *testing.T, test func(t *testing.T, db *gorm.DB, pool *s
 }
 
 func TestTheMessagesOfAFailedCommitAreNeverSent(t *testing.T) {
-	eachFailedCommit(t, func(t *testing.T, db *gorm.DB, pool *sql.DB) {
+	t.Run("oldest first", func(t *testing.T) { testFailedCommit(t, outbox.Plugin{}) })
+	t.Run("fair", func(t *testing.T) { testFailedCommit(t, outbox.Plugin{Fair: true}) })
+}
+
+func testFailedCommit(t *testing.T, plugin outbox.Plugin) {
+	eachFailedCommit(t, plugin, func(t *testing.T, db *gorm.DB, pool *sql.DB) {
 		mail := &rig.Mailbox{}
-		for _, perTenant := range []int{0, 1} {
-			p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-				Topics: map[string]outbox.TopicConfig{"email": {Transport: mail, PerTenant: perTenant}},
-			})
-			require.NoError(t, err)
-			require.Equal(t, "failed_commit_needs_restart", p.ProcessOnce(t.Context()).LastError)
-		}
+		p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+			Transports: map[string]outbox.Transport{"email": mail}, Logger: slog.New(slog.DiscardHandler),
+		})
+		require.NoError(t, err)
+		require.Equal(t, "failed_commit_needs_restart", p.ProcessOnce(t.Context()).LastError)
 		claimed, err := outbox.Claim(db, outbox.ClaimOptions{Topic: "email", Owner: "test"})
 		require.ErrorContains(t, err, "restart the process")
 		require.Empty(t, claimed)

@@ -5,6 +5,7 @@ package libtnb
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"testing"
@@ -37,15 +38,15 @@ func open(t *testing.T, plugin outbox.Plugin, ms ...outbox.Message) *gorm.DB {
 }
 
 // deliver runs a processor, one message at a time, until nothing is due. It returns the deliveries.
-func deliver(t *testing.T, db *gorm.DB, topic outbox.TopicConfig, answer error) (all []outbox.Delivery) {
+func deliver(t *testing.T, db *gorm.DB, answer error) (all []outbox.Delivery) {
 	t.Helper()
-	topic.Transport = outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
+	transport := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
 		all = append(all, d)
 		return day, answer
 	})
 	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		Topics:    map[string]outbox.TopicConfig{day: topic},
-		BatchSize: 1, Concurrency: 1, Logger: slog.New(slog.DiscardHandler),
+		Transports: map[string]outbox.Transport{day: transport},
+		BatchSize:  1, Concurrency: 1, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	summary := p.ProcessAll(t.Context())
@@ -58,7 +59,7 @@ func TestADeliveryKeepsTextThatLooksLikeADate(t *testing.T) {
 	ordered := plain
 	ordered.OrderingKey = day
 	db := open(t, outbox.Plugin{}, plain, ordered)
-	all := deliver(t, db, outbox.TopicConfig{}, nil)
+	all := deliver(t, db, nil)
 	require.Len(t, all, 2)
 	for _, d := range all {
 		require.Equal(t, []string{day, day, day, day}, []string{d.TenantID, d.Topic, d.Type, d.Recipient})
@@ -76,16 +77,25 @@ func TestFairClaimsVisitEachTenantInTurn(t *testing.T) {
 		}
 	}
 	var got []string
-	for _, d := range deliver(t, open(t, outbox.Plugin{}, ms...), outbox.TopicConfig{PerTenant: 1}, nil) {
+	for _, d := range deliver(t, open(t, outbox.Plugin{Fair: true}, ms...), nil) {
 		got = append(got, d.TenantID)
 	}
 	require.Equal(t, want, got)
 }
 
+// A fair claim that finds nothing in 1,000 tenants continues at the next one with a due message.
+func TestFairClaimsReachATenantBehindIdleOnes(t *testing.T) {
+	ms := []outbox.Message{{Topic: day, TenantID: day}}
+	for n := range 1001 {
+		ms = append(ms, outbox.Message{Topic: day, TenantID: fmt.Sprint("1-", n), Delay: time.Hour})
+	}
+	require.Len(t, deliver(t, open(t, outbox.Plugin{Fair: true}, ms...), nil), 1)
+}
+
 func TestAPausedTenantIsHeld(t *testing.T) {
 	db := open(t, outbox.Plugin{}, outbox.Message{Topic: day, TenantID: day})
 	require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: day, TenantID: day}, outbox.PauseOptions{}))
-	require.Empty(t, deliver(t, db, outbox.TopicConfig{}, nil))
+	require.Empty(t, deliver(t, db, nil))
 	lanes, err := outbox.Lanes(db)
 	require.NoError(t, err)
 	require.Equal(t, day, lanes[0].TenantID)
@@ -93,7 +103,7 @@ func TestAPausedTenantIsHeld(t *testing.T) {
 
 func TestAnOperatorSeesTheTenant(t *testing.T) {
 	db := open(t, outbox.Plugin{}, outbox.Message{Topic: day, TenantID: day, IdempotencyKey: day})
-	deliver(t, db, outbox.TopicConfig{}, &policy.Failure{Category: policy.CategoryNumber})
+	deliver(t, db, &policy.Failure{Category: policy.CategoryNumber})
 
 	records, err := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{IdempotencyKey: day}})
 	require.NoError(t, err)
@@ -112,14 +122,14 @@ func TestAnOperatorSeesTheTenant(t *testing.T) {
 
 func TestAMessageIsSentAgainToItsTenant(t *testing.T) {
 	db := open(t, outbox.Plugin{}, outbox.Message{Topic: day, TenantID: day})
-	first := deliver(t, db, outbox.TopicConfig{}, nil)
+	first := deliver(t, db, nil)
 	_, err := outbox.SendAgain(db, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{first[0].ID}}})
 	require.NoError(t, err)
-	require.Equal(t, day, deliver(t, db, outbox.TopicConfig{}, nil)[0].TenantID)
+	require.Equal(t, day, deliver(t, db, nil)[0].TenantID)
 }
 
 func TestATenantMayBeANumber(t *testing.T) {
 	plugin := outbox.Plugin{Tenant: outbox.TenantColumn{Type: "bigint"}}
 	db := open(t, plugin, outbox.Message{Topic: day, TenantID: "20260304"})
-	require.Equal(t, "20260304", deliver(t, db, outbox.TopicConfig{}, nil)[0].TenantID)
+	require.Equal(t, "20260304", deliver(t, db, nil)[0].TenantID)
 }
