@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/libtnb/sqlite"
 	"github.com/stretchr/testify/require"
@@ -89,7 +90,15 @@ func TestFairClaimsReachATenantBehindIdleOnes(t *testing.T) {
 	for n := range 1001 {
 		ms = append(ms, outbox.Message{Topic: day, TenantID: fmt.Sprint("1-", n), Delay: time.Hour})
 	}
-	require.Len(t, deliver(t, open(t, outbox.Plugin{Fair: true}, ms...), nil), 1)
+	db := open(t, outbox.Plugin{Fair: true}, ms...)
+	s, err := store.New("sqlite", store.Options{
+		Table: "outbox", TenantName: "tenant_id", TenantType: "text", Fair: true, Record: outbox.Record{},
+	})
+	require.NoError(t, err)
+	claims, step, err := s.On(db).ClaimFair(t.Context(), store.ClaimRequest{Topic: day, Limit: 1, Run: 1})
+	require.NoError(t, err)
+	require.Empty(t, claims)
+	require.Equal(t, day, step.Next)
 }
 
 func TestAPausedTenantIsHeld(t *testing.T) {
@@ -108,9 +117,9 @@ func TestAnOperatorSeesTheTenant(t *testing.T) {
 	records, err := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{IdempotencyKey: day}})
 	require.NoError(t, err)
 	require.Equal(t, day, records[0].TenantID, "List")
-	failures, err := outbox.FailuresByTenant(db, outbox.Filter{All: true})
+	failures, err := outbox.FailuresByCause(db, outbox.Filter{All: true})
 	require.NoError(t, err)
-	require.Equal(t, day, failures[0].TenantID, "FailuresByTenant")
+	require.Equal(t, day, failures[0].Tenants[0].TenantID, "FailuresByCause")
 	top, err := outbox.TopTenants(db, day)
 	require.NoError(t, err)
 	require.Equal(t, day, top.Tenants[0].TenantID, "TopTenants")
