@@ -25,7 +25,8 @@ const instructions = `These tests need a cluster of Citus 12 or later, and do no
 	make test-citus OUTBOX_CITUS_DSN=postgres://user:password@coordinator:5432/database
 
 The database must have the extension citus, and the user must be allowed to create schemas and
-roles. Each check creates a distributed schema named outbox_test_… and drops it afterwards.`
+roles. The coordinator must be registered, and have a worker node. Each check creates a schema named
+outbox_test_… and drops it afterwards.`
 
 // cluster is the Citus cluster of OUTBOX_CITUS_DSN.
 type cluster struct {
@@ -51,11 +52,17 @@ func connect(t *testing.T) cluster {
 	return cluster{config, admin}
 }
 
-// createSchema creates a distributed schema, which is dropped with the test.
-func (c cluster) createSchema(t testing.TB) string {
+// createPlainSchema creates a schema, which is dropped with the test.
+func (c cluster) createPlainSchema(t testing.TB) string {
 	schema := "outbox_test_" + strings.ToLower(rand.Text())
 	rig.Exec(t, c.admin, "CREATE SCHEMA "+schema)
 	t.Cleanup(func() { rig.Exec(t, c.admin, "DROP SCHEMA "+schema+" CASCADE") })
+	return schema
+}
+
+// createSchema is like createPlainSchema, but distributes the schema.
+func (c cluster) createSchema(t testing.TB) string {
+	schema := c.createPlainSchema(t)
 	rig.Exec(t, c.admin, fmt.Sprintf("SELECT citus_schema_distribute('%s')", schema))
 	return schema
 }
@@ -76,5 +83,12 @@ func TestContractOnCitus(t *testing.T) {
 			t.Skip("Citus does not support upserts of models that declare messages")
 		}
 		return c.open(settings{"search_path": c.createSchema(t)})
+	}, gorm.Config{})
+}
+
+func TestContractWithAPlainOutbox(t *testing.T) {
+	c := connect(t)
+	rig.Contract(t, func(t testing.TB) gorm.Dialector {
+		return c.open(settings{"search_path": c.createPlainSchema(t)})
 	}, gorm.Config{})
 }
