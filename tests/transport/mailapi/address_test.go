@@ -1,12 +1,64 @@
 package mailapi
 
 import (
+	"context"
+	"net"
+	"net/textproto"
 	"strings"
 	"testing"
 
+	"github.com/gorm-outbox/outbox/transports/email/smtp"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/idna"
 )
+
+// smtpRecipient returns the RCPT TO that the SMTP sender writes for an address.
+func smtpRecipient(t *testing.T, to string) string {
+	t.Helper()
+	client, server := net.Pipe()
+	last := make(chan string, 1)
+	go func() {
+		defer server.Close()
+		conn := textproto.NewConn(server)
+		line, err := "", conn.PrintfLine("220 mail.example")
+		for err == nil {
+			if line, err = conn.ReadLine(); strings.HasPrefix(line, "RCPT") {
+				break
+			}
+			_ = conn.PrintfLine("250 ok") // the next read fails too
+		}
+		last <- line
+	}()
+	sender, err := smtp.New(smtp.Config{
+		Host: "mail.example", TLS: smtp.NoTLS,
+		Dial: func(context.Context, string, string) (net.Conn, error) { return client, nil },
+	})
+	require.NoError(t, err)
+	_, err = newTransport(t, sender, plain).Send(t.Context(), deliveryTo(to))
+	require.Error(t, err, "the server hangs up")
+	require.NoError(t, client.Close())
+	return <-last
+}
+
+func TestEverySenderReachesTheSameDomain(t *testing.T) {
+	capitalSharpS := "xn--strae-oqa.example"
+	if idna.UnicodeVersion == "15.0.0" { // Unicode 15.1 has changed the mapping of this letter
+		capitalSharpS = "strasse.example"
+	}
+	for domain, want := range map[string]string{
+		"STRAẞE.example":       capitalSharpS,
+		"straße.example":       "xn--strae-oqa.example",
+		"Bücher。example":       "xn--bcher-kva.example",
+		"bu\u0308cher.example": "xn--bcher-kva.example",
+		"exam\u200eple.test":   "example.test",
+	} {
+		to := "ana@" + domain
+		for name, a := range map[string]api{"postmark": postmarkAPI, "resend": resendAPI, "ses": sesAPI} {
+			require.Contains(t, a.requestFor(t, to, plain).body, `"ana@`+want+`"`, name)
+		}
+		require.Equal(t, "RCPT TO:<ana@"+want+">", smtpRecipient(t, to))
+	}
+}
 
 func TestPostmarkDropsTheInvisibleCharactersOfADomain(t *testing.T) {
 	for _, r := range "\u200b\u00ad\u034f\u200c\u200d\u200e\u202c\u2060\u3164\ufe0f\ufeff" {
