@@ -5,36 +5,21 @@ import (
 	"errors"
 	"html/template"
 	"io"
-	"log/slog"
 	"regexp"
 	"strings"
 )
 
 // parseHTML parses an HTML body and keeps its conditional comments, in which email editors put the
-// layout for Outlook.
+// layout for Outlook. It executes the template once, because only then does html/template determine
+// how to escape the values, which can fail.
 func parseHTML(name, source string) (*template.Template, error) {
-	t, malformed := compileHTML(name, hideMarkup(source))
-	if malformed == nil {
-		return t, nil
-	}
-	t, err := compileHTML(name, source)
-	if err == nil {
-		slog.Warn("outbox: email template is sent without its conditional comments, "+
-			"because their HTML is malformed",
-			"file", name, "error", restoreMarkup(malformed.Error()))
-	}
-	return t, err
-}
-
-// compileHTML parses a template and executes it once. html/template determines how to escape the
-// values at the first execution, which can fail.
-func compileHTML(name, source string) (*template.Template, error) {
-	t, err := template.New(name).Option("missingkey=error").Funcs(funcs).Parse(source)
+	t, err := template.New(name).Option("missingkey=error").Funcs(funcs).Parse(hideMarkup(source))
 	if err != nil {
 		return nil, err
 	}
 	var unescapable *template.Error
 	if err := t.Execute(io.Discard, nil); errors.As(err, &unescapable) {
+		unescapable.Description = restoreMarkup(unescapable.Description)
 		return nil, err
 	}
 	return t, nil
