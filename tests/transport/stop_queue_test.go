@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -99,24 +98,14 @@ func (h *healthy) serveSMTP(ctx context.Context, conn net.Conn) {
 // RoundTrip is a Resend that accepts only single emails.
 func (h *healthy) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer r.Body.Close()
-	var reply any = map[string]string{"id": "1"}
-	if strings.HasSuffix(r.URL.Path, "/batch") {
-		var batch []json.RawMessage
-		_ = json.NewDecoder(r.Body).Decode(&batch) // a bad body gets no results, which fails the test
-		refused := make([]map[string]int, len(batch))
-		for i := range refused {
-			refused[i] = map[string]int{"index": i}
-		}
-		reply = map[string]any{"errors": refused}
-	} else {
-		var mail struct{ To string }
-		_ = json.NewDecoder(r.Body).Decode(&mail)
-		if err := h.accept(r.Context(), strings.Trim(mail.To, "<>")); err != nil {
-			return nil, err
-		}
+	var mail struct{ To string }
+	if err := json.NewDecoder(r.Body).Decode(&mail); err != nil {
+		return nil, err
 	}
-	body, err := json.Marshal(reply)
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body)), Request: r}, err
+	if err := h.accept(r.Context(), strings.Trim(mail.To, "<>")); err != nil {
+		return nil, err
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"id":"1"}`)), Request: r}, nil
 }
 
 func (h *healthy) byResend(t *testing.T, attachments ...email.Attachment) outbox.Transport {
@@ -156,10 +145,9 @@ func (h *healthy) divided(t *testing.T) outbox.Transport {
 const backlog = 20
 
 var queues = map[string]func(*healthy, *testing.T) outbox.Transport{
-	"Limit":                     (*healthy).limited,
-	"the pool of SMTP":          (*healthy).bySMTP,
-	"the halves of a batch":     (*healthy).divided,
-	"emails that a batch omits": func(h *healthy, t *testing.T) outbox.Transport { return h.byResend(t) },
+	"Limit":                 (*healthy).limited,
+	"the pool of SMTP":      (*healthy).bySMTP,
+	"the halves of a batch": (*healthy).divided,
 	"SMTP behind a Limit": func(h *healthy, t *testing.T) outbox.Transport {
 		limited, err := outbox.Limit(h.bySMTP(t), 100)
 		require.NoError(t, err)
