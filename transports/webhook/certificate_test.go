@@ -7,12 +7,15 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/gorm-outbox/outbox/transports/webhook"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -84,5 +87,46 @@ func TestEachTenantPresentsItsOwnCertificate(t *testing.T) {
 		_, err := transport.Send(context.WithValue(t.Context(), tenantKey{}, &certificate), delivery(e.URL))
 		require.NoError(t, err)
 		require.Equal(t, tenant, <-seen)
+	}
+}
+
+func TestARevokedCertificateIsRefusedAfterAnEarlierDelivery(t *testing.T) {
+	errRevoked := errors.New("revoked")
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		for _, stapled := range []bool{false, true} {
+			var revoked atomic.Bool
+			e := newUnstartedEndpoint(t)
+			e.TLS = &tls.Config{MaxVersion: version}
+			e.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+				current, certificate := e.TLS.Clone(), e.TLS.Certificates[0]
+				certificate.OCSPStaple = fmt.Append(nil, revoked.Load())
+				current.Certificates = []tls.Certificate{certificate}
+				current.SetSessionTicketKeys([][32]byte{{1}})
+				return current, nil
+			}
+			e.StartTLS()
+			cfg := e.config()
+			if stapled {
+				cfg.TLS.VerifyConnection = func(s tls.ConnectionState) error {
+					if string(s.OCSPResponse) == "true" {
+						return errRevoked
+					}
+					return nil
+				}
+			} else {
+				cfg.TLS.VerifyPeerCertificate = func([][]byte, [][]*x509.Certificate) error {
+					if revoked.Load() {
+						return errRevoked
+					}
+					return nil
+				}
+			}
+			transport := newTransport(t, cfg)
+
+			require.NoError(t, send(t, transport, e.URL))
+			revoked.Store(true)
+			assert.Error(t, send(t, transport, e.URL), "%s, stapled: %t", tls.VersionName(version), stapled)
+			assert.Len(t, e.received(), 1)
+		}
 	}
 }
