@@ -28,7 +28,9 @@ func TestCloudConfig(t *testing.T) {
 		cfg  whatsapp.CloudConfig
 		want string // part of the error; empty: none
 	}{
-		{"Kapso", whatsapp.CloudConfig{}, ""},
+		{"Kapso", whatsapp.CloudConfig{BaseURL: whatsapp.KapsoURL}, ""},
+		{"nothing", whatsapp.CloudConfig{}, "set it to MetaURL or KapsoURL"},
+		{"Meta's header alone", whatsapp.CloudConfig{Auth: whatsapp.AuthBearer}, "BaseURL is empty"},
 		{"Meta", whatsapp.CloudConfig{BaseURL: whatsapp.MetaURL, Auth: whatsapp.AuthBearer}, ""},
 		{"Meta with Kapso's header", whatsapp.CloudConfig{BaseURL: whatsapp.MetaURL}, "AuthBearer"},
 		{"a slash at the end", whatsapp.CloudConfig{BaseURL: "https://example.test/v24.0/"}, ""},
@@ -195,13 +197,16 @@ func TestNothingWasSent(t *testing.T) {
 	unresolved := &http.Client{Transport: &http.Transport{DialContext: func(
 		context.Context, string, string,
 	) (net.Conn, error) {
-		return nil, &net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host", Name: "api.kapso.ai"}}
+		return nil, &net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host", Name: "kapso.invalid"}}
 	}}}
 	for name, cfg := range map[string]whatsapp.CloudConfig{
-		"refused":       {BaseURL: "http://" + closed},
-		"not TLS":       {BaseURL: strings.Replace(d.URL, "http:", "https:", 1)},
-		"no such host":  {Client: unresolved},
-		"proxy is away": {Client: &http.Client{Transport: &http.Transport{Proxy: proxyAt(closed)}}},
+		"refused":      {BaseURL: "http://" + closed},
+		"not TLS":      {BaseURL: strings.Replace(d.URL, "http:", "https:", 1)},
+		"no such host": {BaseURL: "https://kapso.invalid", Client: unresolved},
+		"proxy is away": {
+			BaseURL: "https://kapso.invalid",
+			Client:  &http.Client{Transport: &http.Transport{Proxy: proxyAt(closed)}},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := at(t, cfg).Send(context.Background(), delivery)
@@ -227,7 +232,8 @@ func TestAClientThatDoesNotSayHowFarItGot(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		return nil, fmt.Errorf("lost %s %s", r.Header, body)
 	})}
-	_, err := at(t, whatsapp.CloudConfig{Client: client}).Send(context.Background(), delivery)
+	cfg := whatsapp.CloudConfig{BaseURL: "https://kapso.invalid", Client: client}
+	_, err := at(t, cfg).Send(context.Background(), delivery)
 	f := failure(t, err)
 	require.True(t, f.OutcomeUnknown)
 	require.Equal(t, "no_answer", f.Code)
