@@ -59,7 +59,7 @@ func TestAFailedUndeliveredFunctionIsLogged(t *testing.T) {
 		"OnError":    {cfg: whatsapp.StatusConfig{OnError: func(context.Context, error) {}}},
 		"Logger":     {cfg: whatsapp.StatusConfig{Logger: slog.New(slog.DiscardHandler)}},
 	} {
-		c.cfg.DB, c.cfg.Secrets = db, []string{webhookSecret}
+		c.cfg.DB, c.cfg.Secrets, c.cfg.Next = db, []string{webhookSecret}, whatsapp.DiscardReplies
 		handler, err := whatsapp.StatusHandler(c.cfg)
 		require.NoError(t, err)
 		request := httptest.NewRequest("POST", "/", strings.NewReader(body))

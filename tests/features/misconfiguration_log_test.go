@@ -36,7 +36,9 @@ func TestAFallbackToAnUnlistedTopicIsLoggedAsSuch(t *testing.T) {
 	require.Regexp(t, "dead-letter handler failed.* error=topic_not_in_plugin_topics", logged)
 
 	rig.Exec(t, db, "UPDATE outbox SET external_id = 'wamid'")
-	handler, err := whatsapp.StatusHandler(whatsapp.StatusConfig{DB: db, Secrets: []string{webhookSecret}})
+	handler, err := whatsapp.StatusHandler(whatsapp.StatusConfig{
+		DB: db, Secrets: []string{webhookSecret}, Next: whatsapp.DiscardReplies,
+	})
 	require.NoError(t, err)
 	const body = `{"entry":[{"changes":[{"value":{"statuses":[
 		{"id":"wamid","status":"failed","timestamp":1}]}}]}]}`

@@ -42,7 +42,7 @@ func TestKapsosOptOutInAReportGetsNoFallback(t *testing.T) {
 			db := offerThroughKapso(t, false, http.StatusOK, `{"messages":[{"id":"wamid.1"}]}`)
 			const secret = "secret"
 			handler, err := whatsapp.StatusHandler(whatsapp.StatusConfig{
-				DB: db, Secrets: []string{secret},
+				DB: db, Secrets: []string{secret}, Next: whatsapp.DiscardReplies,
 			})
 			require.NoError(t, err)
 

@@ -91,7 +91,9 @@ func openShop(t *testing.T, db *gorm.DB) *shop {
 	s.processor = (&rig.Rig{TB: t}).Processor(db, cfg)
 
 	require.NoError(t, mountReports(s.webhooks, db, "whsec_"+base64.StdEncoding.EncodeToString([]byte(webhookSecret))))
-	statuses, err := whatsapp.StatusHandler(whatsapp.StatusConfig{DB: db, Secrets: []string{webhookSecret}})
+	statuses, err := whatsapp.StatusHandler(whatsapp.StatusConfig{
+		DB: db, Secrets: []string{webhookSecret}, Next: whatsapp.DiscardReplies,
+	})
 	require.NoError(t, err)
 	s.webhooks.Handle("POST /webhooks/whatsapp", statuses)
 	return s

@@ -206,7 +206,9 @@ func TestWhatIsAcceptedMayStillFail(t *testing.T) {
 	t.Parallel()
 	r, api := rig.New(t), newWhatsAppAPI(t)
 	sendWhatsApps(r, outbox.ProcessorConfig{Transports: api.transport(t)}, "5491100000001", "5491100000002")
-	handler, err := whatsapp.StatusHandler(whatsapp.StatusConfig{DB: r.Open(), Secrets: []string{secret}})
+	handler, err := whatsapp.StatusHandler(whatsapp.StatusConfig{
+		DB: r.Open(), Secrets: []string{secret}, Next: whatsapp.DiscardReplies,
+	})
 	require.NoError(t, err)
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
