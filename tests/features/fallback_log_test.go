@@ -56,7 +56,7 @@ func TestAFailedUndeliveredFunctionIsLogged(t *testing.T) {
 		lines int // in the default log
 	}{
 		"by default": {lines: 1},
-		"OnError":    {cfg: whatsapp.StatusConfig{OnError: func(context.Context, error) {}}},
+		"OnError":    {cfg: whatsapp.StatusConfig{OnError: func(context.Context, error) {}}, lines: 1},
 		"Logger":     {cfg: whatsapp.StatusConfig{Logger: slog.New(slog.DiscardHandler)}},
 	} {
 		c.cfg.DB, c.cfg.Secrets, c.cfg.Next = db, []string{webhookSecret}, whatsapp.DiscardReplies
