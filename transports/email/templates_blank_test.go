@@ -1,29 +1,26 @@
 package email_test
 
 import (
-	"log"
-	"strings"
 	"testing"
 
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/stretchr/testify/require"
 )
 
-func TestABodyWithOnlyDefinitionsLoadsWithAWarning(t *testing.T) {
-	defer log.SetOutput(log.Writer())
+func TestABodyWithOnlyDefinitionsStopsTheStart(t *testing.T) {
 	const content = `{{define "content"}}Hello{{end}}`
 	for _, ending := range []string{".txt", ".html"} {
-		for source, warnings := range map[string]int{
-			content: 1,
-			"{{/* for the layout */}}\n" + content + "\n": 1,
-			content + `{{template "content" .}}`:          0,
-			`{{block "content" .}}Hello{{end}}`:           0,
-			`{{define "m` + ending + `"}}Hello{{end}}`:    0,
-			"\n": 0,
+		for _, source := range []string{content, "{{/* for the layout */}}\n" + content + "\n"} {
+			_, err := email.Templates(folder("m.subject.txt", "s", "m"+ending, source))
+			require.ErrorIs(t, err, outbox.ErrInvalid, source)
+			require.ErrorContains(t, err, "m"+ending+": has only {{define}} blocks")
+		}
+		for _, source := range []string{
+			content + `{{template "content" .}}`, `{{block "content" .}}Hello{{end}}`,
+			`{{define "m` + ending + `"}}Hello{{end}}`, "\n",
 		} {
-			var logged strings.Builder
-			log.SetOutput(&logged)
 			mustTemplates(t, folder("m.subject.txt", "s", "m"+ending, source))
-			require.Equal(t, warnings, strings.Count(logged.String(), "calls one file=m"+ending), source)
 		}
 	}
 }
