@@ -12,6 +12,7 @@ func TestInterpret(t *testing.T) {
 		{Lost: true, Permanent: true}: {
 			"bounced", "bounced Permanent/General", "bounced Permanent/Suppressed", "bounced bounce",
 			"bounced bounce/5.1.1", "bounced HardBounce", "bounced BadEmailAddress", "bounced 550",
+			"complained OnAccountSuppressionList",
 		},
 		{Lost: true}: {
 			"failed", "failed 131026", "failed old", "bounced Transient/MailboxFull",

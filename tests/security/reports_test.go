@@ -12,6 +12,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"gorm.io/driver/mysql"
 	"gorm.io/gorm"
@@ -110,4 +111,29 @@ func (tx deadlockedRead) QueryContext(ctx context.Context, query string, args ..
 		return tx.Tx.QueryContext(ctx, "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213")
 	}
 	return tx.Tx.QueryContext(ctx, query, args...)
+}
+
+func TestTheGuideHasTheGrantForComparingAReportWithItsRecipient(t *testing.T) {
+	r, _ := withRoles(t, outbox.Plugin{}, "shop_hooks")
+	record, _ := reportGrants(t, "shop_hooks")
+	r.Exec(record)
+	r.Enqueue(1, outbox.Message{Recipient: "ana@example.test"})
+	r.Exec("UPDATE outbox SET status = 'sent', external_id = 'sent'")
+	hooks := r.Open(func(c *pgx.ConnConfig) { c.User = "shop_hooks" })
+	bounce := func(address string) error {
+		return hooks.Transaction(func(tx *gorm.DB) error {
+			_, err := outbox.RecordReport(tx, outbox.DeliveryReport{
+				ExternalID: "sent", Status: outbox.ReportBounced, At: time.Now(), Address: address,
+			})
+			return err
+		})
+	}
+	require.ErrorContains(t, bounce("ana@example.test"), "42501")
+
+	_, _, features := grants(t)
+	r.Exec(regexp.MustCompile(`GRANT SELECT \(recipient\)[^;]*shop_hooks`).FindString(features))
+	require.NoError(t, bounce("archive@shop.example"))
+	require.Zero(t, r.Count("report_status IS NOT NULL"))
+	require.NoError(t, bounce("ana@example.test"))
+	require.Equal(t, 1, r.Count("report_status = 'bounced'"))
 }

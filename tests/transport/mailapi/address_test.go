@@ -1,44 +1,12 @@
 package mailapi
 
 import (
-	"context"
-	"net"
-	"net/textproto"
 	"strings"
 	"testing"
 
-	"github.com/gorm-outbox/outbox/transports/email/smtp"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/idna"
 )
-
-// smtpRecipient returns the RCPT TO that the SMTP sender writes for an address.
-func smtpRecipient(t *testing.T, to string) string {
-	t.Helper()
-	client, server := net.Pipe()
-	last := make(chan string, 1)
-	go func() {
-		defer server.Close()
-		conn := textproto.NewConn(server)
-		line, err := "", conn.PrintfLine("220 mail.example")
-		for err == nil {
-			if line, err = conn.ReadLine(); strings.HasPrefix(line, "RCPT") {
-				break
-			}
-			_ = conn.PrintfLine("250 ok") // the next read fails too
-		}
-		last <- line
-	}()
-	sender, err := smtp.New(smtp.Config{
-		Host: "mail.example", TLS: smtp.NoTLS,
-		Dial: func(context.Context, string, string) (net.Conn, error) { return client, nil },
-	})
-	require.NoError(t, err)
-	_, err = newTransport(t, sender, plain).Send(t.Context(), deliveryTo(to))
-	require.Error(t, err, "the server hangs up")
-	require.NoError(t, client.Close())
-	return <-last
-}
 
 func TestEverySenderReachesTheSameDomain(t *testing.T) {
 	capitalSharpS := "xn--strae-oqa.example"
@@ -56,7 +24,10 @@ func TestEverySenderReachesTheSameDomain(t *testing.T) {
 		for name, a := range map[string]api{"postmark": postmarkAPI, "resend": resendAPI, "ses": sesAPI} {
 			require.Contains(t, a.requestFor(t, to, plain).body, `"ana@`+want+`"`, name)
 		}
-		require.Equal(t, "RCPT TO:<ana@"+want+">", smtpRecipient(t, to))
+		server, sender := startSMTP(t, "mail.example")
+		_, err := newTransport(t, sender, plain).Send(t.Context(), deliveryTo(to))
+		require.NoError(t, err)
+		require.Equal(t, []string{"RCPT TO:<ana@" + want + ">"}, server.recipients)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,10 +74,17 @@ func requireDelivered(t *testing.T, r outbox.Record) {
 }
 
 // sesDelivery returns a status handler, and a signed notification that givenID has been delivered.
-// The handler's client serves the certificate from memory.
 func sesDelivery(t *testing.T, db *gorm.DB) (http.Handler, map[string]string) {
+	return sesEvent(t, db, `{"eventType":"Delivery","mail":{"messageId":"`+givenID+`"}}`, time.Now())
+}
+
+var snsKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
+
+// sesEvent returns a status handler, and a signed notification of an event. The handler's client
+// serves the certificate from memory.
+func sesEvent(t *testing.T, db *gorm.DB, event string, at time.Time) (http.Handler, map[string]string) {
 	const topic = "arn:aws:sns:eu-west-1:123456789012:reports"
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	key, err := snsKey()
 	require.NoError(t, err)
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "sns.amazonaws.com"}, NotAfter: time.Now().Add(time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
@@ -90,8 +98,8 @@ func sesDelivery(t *testing.T, db *gorm.DB) (http.Handler, map[string]string) {
 	require.NoError(t, err)
 
 	fields := map[string]string{
-		"Type": "Notification", "MessageId": "1", "TopicArn": topic, "Timestamp": time.Now().Format(time.RFC3339),
-		"Message": `{"eventType":"Delivery","mail":{"messageId":"` + givenID + `"}}`,
+		"Type": "Notification", "MessageId": "1", "TopicArn": topic, "Timestamp": at.Format(time.RFC3339),
+		"Message": event,
 	}
 	digest := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(fields)) {

@@ -52,11 +52,13 @@ func event(fields string) string {
 		"envelope":{"sender":"test@example.org","transport":"smtp","targets":"recipient@example.com"},
 		"message":{"headers":{"to":"recipient@example.com","message-id":"` + messageID + `",
 		"from":"test@example.org","subject":"Testing"},"attachments":[],"size":809},
-		"recipient":"recipient@example.com","delivery-status":{"code":250,"message":"OK"},` + fields + `}`
+		"recipient":"ana@example.test","delivery-status":{"code":250,"message":"OK"},` + fields + `}`
 }
 
 func TestEvents(t *testing.T) {
 	const at = " 2018-08-12T21:17:17.153Z"
+	const delayed = `"event":"failed","severity":"permanent","reason":"generic",
+		"flags":{"is-delayed-bounce":true},"delivery-status":{"code":550,"enhanced-code":`
 	for name, c := range map[string]struct{ fields, want string }{
 		"accepted":       {`"event":"accepted"`, ""},
 		"delivered":      {`"event":"delivered","user-variables":{}`, "delivered -" + at},
@@ -68,7 +70,9 @@ func TestEvents(t *testing.T) {
 		"rejected": {
 			`"event":"rejected","reject":{"reason":"Sandbox subdomains are for test purposes only"}`, "failed -" + at,
 		},
-		"opened": {`"event":"opened","ip":"50.56.129.169"`, ""},
+		"returned later":   {delayed + `"5.1.1"}`, "bounced generic" + at},
+		"returned as spam": {delayed + `"5.7.1"}`, "failed generic" + at},
+		"opened":           {`"event":"opened","ip":"50.56.129.169"`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := reporttest.Open(t, sqlitetest.Open(t), "<"+messageID+">")

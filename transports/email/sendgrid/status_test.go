@@ -83,7 +83,7 @@ func TestEvents(t *testing.T) {
 			d := reporttest.Open(t, sqlitetest.Open(t), messageID)
 			body := fmt.Sprintf(`[{"event":"delivered","timestamp":1513299569,"smtp-id":"<another@mail>"},
 				{"event":"delivered","timestamp":"an argument of this name","smtp-id":%[1]q},
-				{"email":"example@test.com","timestamp":1513299569,"smtp-id":%[1]q,"category":"cat facts",
+				{"email":"ana@example.test","timestamp":1513299569,"smtp-id":%[1]q,"category":"cat facts",
 				"sg_event_id":"sg_event_id","sg_message_id":"sg_message_id",%[2]s}]`, messageID, c.fields)
 			h := newHandler(t, d, a.verificationKey(t))
 			require.Equal(t, http.StatusOK, d.Post(h, a.sign(t, "1513299570", body), body))
@@ -119,6 +119,7 @@ func TestSendGridsOwnSignature(t *testing.T) {
 			`"smtp-id":"<LRzXl_NHStOGhQ4kofSm_A@ismtpd0039p1iad1.sendgrid.net>","timestamp":1600112492}]` + "\r\n"
 	)
 	d := reporttest.Open(t, sqlitetest.Open(t), "<LRzXl_NHStOGhQ4kofSm_A@ismtpd0039p1iad1.sendgrid.net>")
+	require.NoError(t, d.DB.Exec("UPDATE outbox SET recipient = 'hello@world.com'").Error)
 	h := newHandler(t, d, newAccount(t).verificationKey(t), key)
 	header := map[string]string{signatureHeader: signature, timestampHeader: "1600112502"}
 

@@ -3,6 +3,7 @@ package smtp_test
 import (
 	"context"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/gorm-outbox/outbox/transports/email/smtp"
@@ -19,7 +20,15 @@ func TestProvidersReturnTheReference(t *testing.T) {
 		host, header, own, want string
 	}{
 		{"smtp.sendgrid.net", "X-SMTPAPI", "", `{"unique_args": {"outbox": "1-m-1"}}`},
-		{"smtp.eu.sendgrid.net", "X-SMTPAPI", `{"category":"orders"}`, `{"category":"orders"}`},
+		{"smtp.eu.sendgrid.net", "X-SMTPAPI", `{"category":"orders"}`,
+			`{"category": "orders", "unique_args": {"outbox": "1-m-1"}}`},
+		{"smtp.sendgrid.net", "X-SMTPAPI", `{"category":["a","b"],"unique_args":{"n":12345678901234567890}}`,
+			`{"category": ["a", "b"], "unique_args": {"n": 12345678901234567890, "outbox": "1-m-1"}}`},
+		{"smtp.sendgrid.net", "X-SMTPAPI", `{"unique_args":null}`, `{"unique_args": {"outbox": "1-m-1"}}`},
+		{"smtp.sendgrid.net", "X-SMTPAPI", `{"unique_args":{"outbox":"own"}}`, `{"unique_args": {"outbox": "own"}}`},
+		{"smtp.sendgrid.net", "X-SMTPAPI", `{"unique_args":[]}`, `{"unique_args":[]}`},
+		{"smtp.sendgrid.net", "X-SMTPAPI", `{"category":`, `{"category":`},
+		{"smtp.mailgun.org", "X-Mailgun-Variables", `{"order":7}`, `{"order": 7, "outbox": "1-m-1"}`},
 		{"SMTP.postmarkapp.com", "X-PM-Metadata-outbox", "", "1-m-1"},
 		{"smtp.postmarkapp.com", "X-PM-KeepID", "", "true"},
 		{"smtp.eu.mailgun.org", "X-Mailgun-Variables", "", `{"outbox": "1-m-1"}`},
@@ -28,7 +37,7 @@ func TestProvidersReturnTheReference(t *testing.T) {
 	} {
 		e := mail()
 		if c.own != "" {
-			e.Headers = map[string]string{"x-smtpapi": c.own}
+			e.Headers = map[string]string{strings.ToLower(c.header): c.own}
 		}
 		sender := newSender(t, smtp.Config{Host: c.host, TLS: smtp.NoTLS, Dial: dial})
 		_, err := sender.Send(context.Background(), e)

@@ -1,5 +1,6 @@
-// Package mailapi has the decisions that the senders for Postmark and Amazon SES share. Neither API
-// has an idempotency key, and both use the same HTTP statuses for a bad email and a bad account.
+// Package mailapi has the decisions that the packages for email providers share. Its failures are
+// for Postmark and Amazon SES. Neither API has an idempotency key, and both use the same HTTP
+// statuses for a bad email and a bad account.
 package mailapi
 
 import (

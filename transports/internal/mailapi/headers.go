@@ -15,3 +15,13 @@ func CheckControlHeaders(headers map[string]string, prefix string) error {
 	}
 	return nil
 }
+
+// HeaderName returns a name as headers spells it, or "" if it is missing.
+func HeaderName(headers map[string]string, name string) string {
+	for spelled := range headers {
+		if strings.EqualFold(spelled, name) {
+			return spelled
+		}
+	}
+	return ""
+}
