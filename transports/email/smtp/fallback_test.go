@@ -129,7 +129,7 @@ func TestABusyServerDoesNotCountAsSilent(t *testing.T) {
 		sender := email.Fallback(piped(t, smtp.Config{MaxConns: 1}, func(s script) {
 			time.Sleep(attempt / 8)
 			if s.upTo(end) {
-				time.Sleep(attempt*3/8 - time.Millisecond)
+				time.Sleep(attempt * 5 / 16) // the second email is then ready after more than half
 				s.say("250 ok")
 			}
 		}), &second)
