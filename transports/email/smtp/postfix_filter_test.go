@@ -1,23 +1,53 @@
 package smtp_test
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 )
 
 // signer is a mail filter that fails at the end of each e-mail while it has no key.
-type signer struct{ hasKey atomic.Bool }
+type signer struct {
+	hasKey atomic.Bool
+	takes  time.Duration // for each e-mail
+
+	mu       sync.Mutex
+	received []string // the recipients of the e-mails that have reached their end
+}
+
+// startBehindPostfix returns the port of a Postfix that passes its e-mails through the filter.
+func (s *signer) startBehindPostfix(t *testing.T, settings ...string) (port int) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, listener.Close()) })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go s.serve(conn)
+		}
+	}()
+	return startPostfix(t, append(settings, "smtpd_milters = inet:"+listener.Addr().String())...)
+}
+
+func (s *signer) recipients() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.received)
+}
 
 // serve speaks the milter protocol, whose packets are a length, a command and its data.
 func (s *signer) serve(conn net.Conn) {
 	defer conn.Close()
+	var recipients []string
 	for {
 		var length uint32
 		if binary.Read(conn, binary.BigEndian, &length) != nil {
@@ -33,7 +63,16 @@ func (s *signer) serve(conn net.Conn) {
 			continue
 		case 'O': // version 6, without actions or options
 			reply = []byte{'O', 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0, 0}
+		case 'M':
+			recipients = nil
+		case 'R':
+			address, _, _ := bytes.Cut(packet[1:], []byte{0})
+			recipients = append(recipients, string(address))
 		case 'E':
+			s.mu.Lock()
+			s.received = append(s.received, recipients...)
+			s.mu.Unlock()
+			time.Sleep(s.takes)
 			if !s.hasKey.Load() {
 				reply = []byte{'t'} // a temporary failure
 			}
@@ -45,16 +84,8 @@ func (s *signer) serve(conn net.Conn) {
 }
 
 func TestPostfixWithAFilterThatCannotSign(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, listener.Close()) })
 	filter := &signer{}
-	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			go filter.serve(conn)
-		}
-	}()
-	sender := plainSender(t, startPostfix(t, "local_recipient_maps =", "smtpd_milters = inet:"+listener.Addr().String()))
+	sender := plainSender(t, filter.startBehindPostfix(t, "local_recipient_maps ="))
 	n := 0
 	send := func(attempt int) error {
 		n++
