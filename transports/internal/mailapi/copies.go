@@ -2,15 +2,16 @@ package mailapi
 
 import (
 	"net/mail"
-	"strings"
+
+	"github.com/gorm-outbox/outbox/internal/address"
 )
 
 // WithoutRepeats returns the copies that do not repeat an earlier address of their email.
 func WithoutRepeats(to mail.Address, cc, bcc []mail.Address) (_, _ []mail.Address) {
-	seen := map[string]bool{Canonical(to.Address): true}
+	seen := map[string]bool{address.Canonical(to.Address): true}
 	unseen := func(copies []mail.Address) (kept []mail.Address) {
 		for _, mailbox := range copies {
-			if key := Canonical(mailbox.Address); !seen[key] {
+			if key := address.Canonical(mailbox.Address); !seen[key] {
 				seen[key] = true
 				kept = append(kept, mailbox)
 			}
@@ -19,13 +20,4 @@ func WithoutRepeats(to mail.Address, cc, bcc []mail.Address) (_, _ []mail.Addres
 	}
 	cc = unseen(cc)
 	return cc, unseen(bcc)
-}
-
-// Canonical returns a bare address in lower case, with its domain in ASCII.
-func Canonical(bare string) string {
-	local, domain, _ := strings.Cut(bare, "@")
-	if ascii, err := ASCIIDomain(domain); err == nil {
-		domain = ascii
-	}
-	return strings.ToLower(local + "@" + domain)
 }

@@ -32,7 +32,7 @@ func OfMailbox(mailbox string) string {
 	if parsed, ok := address.Mailbox(mailbox); ok {
 		mailbox = parsed.Address
 	}
-	sum := sha256.Sum256([]byte(mailapi.Canonical(mailbox)))
+	sum := sha256.Sum256([]byte(address.Canonical(mailbox)))
 	return hex.EncodeToString(sum[:8])
 }
 
