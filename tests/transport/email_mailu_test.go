@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 	"github.com/gorm-outbox/outbox/transports/email"
@@ -200,5 +201,66 @@ func TestPasswordResetsArriveAtMailusShorterLimits(t *testing.T) {
 			resets(t, db, 30*time.Minute)
 			server.requireAllSent(t, db, 100+11+30)
 		})
+	})
+}
+
+func TestAnOperatorSeesAndEndsALongWaitAtMailusLimit(t *testing.T) {
+	t.Parallel()
+	server := &mailu{limit: 5, window: time.Minute} // the emails never fit
+	server.run(t, time.Minute, func(t *testing.T, db *gorm.DB) {
+		rig.Enqueue(t, db, withCopies("first", 10))
+		rig.Pass(4 * time.Hour) // until the wait has outgrown the topic's holds
+		second := rig.Enqueue(t, db, withCopies("second", 10))[0]
+		rig.Pass(65 * time.Minute)
+
+		why, err := outbox.Explain(db, second.ID)
+		require.NoError(t, err)
+		require.Contains(t, why, "for the provider's limit (rate_limited/450 4.2.1)")
+		require.Contains(t, why, fmt.Sprintf(`"outbox redrive --id %d" ends the wait`, second.ID))
+		stats, err := outbox.Stats(db)
+		require.NoError(t, err)
+		require.EqualValues(t, 2, stats[0].Limited)
+
+		server.mu.Lock()
+		server.limit = 200
+		server.mu.Unlock()
+		n, err := outbox.Redrive(db, outbox.RedriveOptions{
+			Filter: outbox.Filter{Topic: mails, Many: true, Statuses: []outbox.Status{outbox.StatusPending}},
+		})
+		require.NoError(t, err)
+		require.EqualValues(t, 2, n)
+		rig.Pass(2 * time.Minute)
+		server.requireAllSent(t, db, 2*11)
+	})
+}
+
+func TestOnlyALongWaitThatUsesNoAttemptCountsAsLimited(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		for _, kind := range []string{"limited", "limited after a failure", "limited lately", "full mailbox"} {
+			rig.Enqueue(t, db, rig.Mail(kind))
+		}
+		limit := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
+			return "", &policy.Failure{
+				Category: policy.CategoryRateLimited, RetryAfter: 5 * time.Hour, RetryAlone: true,
+				Unattempted: d.Type != "full mailbox",
+			}
+		})
+		rig.Exec(t, db, "UPDATE outbox SET attempts = 2 WHERE type = 'limited after a failure'")
+		p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{Transports: map[string]outbox.Transport{mails: limit}})
+		require.NoError(t, err)
+		p.ProcessOnce(t.Context())
+		rig.Exec(t, db, "UPDATE outbox SET failing_since = ? WHERE type <> 'limited lately' AND failing_since IS NOT NULL",
+			time.Now().UTC().Add(-2*time.Hour))
+
+		stats, err := outbox.Stats(db)
+		require.NoError(t, err)
+		require.EqualValues(t, 4, stats[0].Failing)
+		require.EqualValues(t, 2, stats[0].Limited)
+		require.Equal(t, "rate_limited", stats[0].FailingCategory)
+		for _, r := range rig.Records(t, db) {
+			why, err := outbox.Explain(db, r.ID)
+			require.NoError(t, err)
+			require.Equal(t, r.Type != "full mailbox", strings.Contains(why, "the provider's limit"), why)
+		}
 	})
 }
