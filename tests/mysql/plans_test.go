@@ -80,11 +80,16 @@ func noStatementReadsWhatHasEnded(t *testing.T, database newDatabase) {
 	pool.SetMaxOpenConns(1) // whose counters are read below
 
 	rig.Enqueue(t, db, rig.Mail("x"), rig.Mail("y"), rig.Keyed("z", "t", "k"))
+	// A new processor reads the catalog, whose rows the server counts too.
+	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: map[string]outbox.Transport{"email": &rig.Mailbox{}},
+	})
+	require.NoError(t, err)
 	before := rowsRead(t, db)
 	ran := statements(t, db, func() {
-		require.Equal(t, 4, rig.Drain(t, db, &rig.Mailbox{}).Sent)
+		require.Equal(t, 4, processor.ProcessAll(t.Context()).Sent)
 		rig.Enqueue(t, db, rig.Keyed("z", "t", "k"), rig.Keyed("z", "t", "l"))
-		require.Equal(t, 1, rig.Drain(t, db, &rig.Mailbox{}).Sent)
+		require.Equal(t, 1, processor.ProcessAll(t.Context()).Sent)
 		require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
 			_, err := outbox.Cancel(tx, outbox.Filter{TenantID: "t", IdempotencyKey: "k"})
 			require.NoError(t, err)
