@@ -10,6 +10,8 @@
 //
 // If the payload is an [outbox.Bytes], its data is the whole body, with its own content type. The
 // exceptions are Envelope and StructuredCloudEvents, whose JSON object contains it in base64.
+//
+// A consumer needs no setting for the format, because [outbox.Decode] opens these envelopes.
 package wire
 
 import (
@@ -129,8 +131,7 @@ var (
 	StandardWebhooks Format = FormatFunc(standardWebhooks)
 )
 
-// payload returns the payload, or null if it is empty. [outbox.Decode] treats an empty payload the
-// same way.
+// payload returns the payload, or null if it is empty.
 func payload(d outbox.Delivery) (Wire, error) {
 	switch {
 	case len(d.Payload) == 0:
