@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/observe"
+	"github.com/gorm-outbox/outbox/internal/remedy"
 	"github.com/gorm-outbox/outbox/policy"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
@@ -30,6 +31,8 @@ type process struct {
 
 	mu   sync.Mutex // a Convert that hangs is left behind
 	span trace.Span
+
+	topic, eventType string
 }
 
 // Attempt implements [observe.Consumer].
@@ -39,6 +42,7 @@ func (g *group) Attempt() observe.Attempt { return &process{group: g, began: tim
 func (p *process) Trace(ctx context.Context, d outbox.Delivery) context.Context {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.topic, p.eventType = d.Topic, d.Type
 	ctx, p.span = p.group.telemetry.startConsumerSpan(ctx, p.group.span, d.Headers)
 	if p.span.IsRecording() {
 		p.span.SetAttributes(
@@ -65,6 +69,10 @@ func (p *process) End(
 	if failed {
 		errorType := semconv.ErrorTypeKey.String(g.telemetry.consumers.categories.admit(failure))
 		result = []metric.RecordOption{metric.WithAttributes(g.name, errorType)}
+	}
+	if remedy.LacksHandler(category, code) {
+		topic := semconv.MessagingDestinationName(clean(p.topic))
+		g.telemetry.unknownTypes.add(unknownType{g.name, topic, clean(p.eventType)})
 	}
 	if p.span != nil {
 		if failed || p.span.IsRecording() { // for the log, and for an exemplar
