@@ -3,9 +3,9 @@
 # and prints the directory of its executables. It needs no root, installs no system package and
 # starts no service.
 #
-# Products: postgres, mysql, mariadb, sqlite, rabbitmq, postfix, promtool, jq, chromium. Without a
-# version they come from apt's packages for this system, or else from conda-forge. A version of
-# postgres, mysql or sqlite comes from conda-forge, and mariadb 11.8 from Debian.
+# Products: postgres, mysql, mariadb, sqlite, rabbitmq, postfix, prometheus, promtool, jq, chromium.
+# Without a version they come from apt's packages for this system, or else from conda-forge. A
+# version of postgres, mysql or sqlite comes from conda-forge, and mariadb 11.8 from Debian.
 set -eu
 
 say() { echo "server-binaries: $*" >&2; }
@@ -136,6 +136,8 @@ postfix() {
 	chmod +x "$home/bin/fakeroot"
 }
 
+prometheus() { from_conda prometheus; }
+
 promtool() {
 	if ! has_apt; then
 		from_conda prometheus
@@ -164,7 +166,8 @@ chromium() {
 
 if [ ! -e "$home/complete" ]; then
 	case $product in
-	postgres | mysql | mariadb | sqlite | rabbitmq | postfix | promtool | jq | chromium) ;;
+	postgres | mysql | mariadb | sqlite | rabbitmq | postfix) ;;
+	prometheus | promtool | jq | chromium) ;;
 	*) die "unknown product $product" ;;
 	esac
 	say "unpacking $product${version:+ $version} into $home"
