@@ -28,9 +28,10 @@ var places = map[string][]string{
 		"google-chrome-stable", "/Applications/Chromium.app/Contents/MacOS/Chromium",
 		"/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
 	},
-	"jq":       {"jq"},
-	"postfix":  {"/usr/lib/postfix/*bin/master", "/usr/lib*/postfix/master"},
-	"promtool": {"promtool"},
+	"jq":         {"jq"},
+	"postfix":    {"/usr/lib/postfix/*bin/master", "/usr/lib*/postfix/master"},
+	"prometheus": {"prometheus"},
+	"promtool":   {"promtool"},
 	// The wrapper that Debian puts on PATH insists on the user of its service.
 	"rabbitmq": {
 		"/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server",
@@ -39,8 +40,8 @@ var places = map[string][]string{
 	},
 }
 
-// Find returns the path of the program of chromium, jq, postfix, promtool or rabbitmq. The error
-// says how to get a missing one.
+// Find returns the path of the program of chromium, jq, postfix, prometheus, promtool or rabbitmq.
+// The error says how to get a missing one.
 func Find(product string) (string, error) {
 	names, ok := places[product]
 	if !ok {
