@@ -29,7 +29,7 @@ func preview(t testing.TB, h http.Handler, path string, q url.Values) url.Values
 	t.Helper()
 	if path == "/purge" {
 		q = maps.Clone(q)
-		q.Set("ended_to", iso(time.Now().Add(time.Minute)))
+		q.Set("tab", "0") // any age
 	}
 	form := url.Values{}
 	for n := range get(t, h, path+"?"+q.Encode()).Descendants() {
@@ -137,7 +137,7 @@ func TestAllProcessesKnowTheOperations(t *testing.T) {
 	// Without the right to record an operation, the work goes on.
 	require.NoError(t, db.Migrator().DropTable("outbox_operations"))
 	reject(t, db, 3)
-	form = preview(t, h, "/purge", url.Values{"topic": {"email"}})
+	form = preview(t, h, "/purge", url.Values{"topic": {"email"}, "with_dead": {"1"}})
 	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/purge", form).Code)
 	require.Contains(t, pageText(get(t, h, "/operations/0")), "messages have been deleted")
 }
@@ -148,10 +148,10 @@ func TestAPurgeAsksForAnAge(t *testing.T) {
 	last := reject(t, db, 3)
 	old := map[string]any{"created_at": "2026-01-31 15:04:05.000+00:00", "dead_at": "2026-01-31 15:04:05.000+00:00"}
 	require.NoError(t, db.Table("outbox").Where("id = ?", last-2).Updates(old).Error)
-	page := pageText(get(t, h, "/purge"))
+	page := pageText(get(t, h, "/purge?status=rejected"))
 	require.Contains(t, page, "Purge 1 message ")
 	require.Contains(t, page, "frees the idempotency keys")
-	require.EqualValues(t, 3, getJSON(t, h, "/purge")["count"])
+	require.EqualValues(t, 3, getJSON(t, h, "/purge?status=rejected&ended_to=2999-01-01T00:00")["count"])
 	require.Contains(t, pageText(get(t, h, "/purge?id="+itoa(last))), "Purge 1 message ")
 	require.Contains(t, pageText(get(t, h, "/purge?found="+itoa(last)+"&found="+itoa(last-1))), "Purge 2 messages ")
 }
@@ -285,7 +285,7 @@ func TestAnOperationCanBeFollowedAndStopped(t *testing.T) {
 		return h.operations.base != nil
 	}, waitLimit, tick)
 	fill(t, db, 2500)
-	form := preview(t, h, "/purge", url.Values{"topic": {"email"}})
+	form := preview(t, h, "/purge", url.Values{"topic": {"email"}, "with_dead": {"1"}})
 	form.Set("typed", "2500")
 	reached, open := gate(t, db)
 	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/purge", form).Code)
@@ -311,7 +311,7 @@ func TestAnOperationCanBeFollowedAndStopped(t *testing.T) {
 	// Run ends the operations that it performs.
 	cancel()
 	require.NoError(t, <-ended)
-	form = preview(t, h, "/purge", url.Values{"topic": {"email"}})
+	form = preview(t, h, "/purge", url.Values{"topic": {"email"}, "with_dead": {"1"}})
 	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/purge", form).Code)
 	require.Empty(t, statuses(t, db), "without Run, the request does the work")
 }

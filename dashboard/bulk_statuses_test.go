@@ -23,7 +23,7 @@ func TestAnActionOnAListTakesTheStatusesToWhichItApplies(t *testing.T) {
 		{"/cancel", "status=pending&status=processing", "pending", "2 of 3 messages have been cancelled"},
 		{"/redrive", "status=rejected&status=expired", "rejected", "3 of 3 messages have become pending"},
 		{"/cancel", "status=pending&status=sent", "pending", "2 of 3 messages have been cancelled"},
-		{"/purge", "status=pending&status=expired&ended_to=2999-01-01T00:00", "expired", "The message has been deleted"},
+		{"/purge", "status=pending&status=expired&ended_to=2999-01-01T00:00&tab=0", "expired", "The message has been deleted"},
 	} {
 		withoutHurry(t, func(t *testing.T) {
 			h, db := open(t, Options{})

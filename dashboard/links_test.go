@@ -108,5 +108,5 @@ func TestAPurgeOfRecentMessagesLeadsBackToThem(t *testing.T) {
 	reject(t, db, 2)
 	purge := linkTo(t, h, "/messages?ended_from="+iso(time.Now().Add(-day)), "Purge all…")
 	require.Len(t, getJSON(t, h, linkTo(t, h, purge, "Show the messages"))["records"], 2)
-	require.Contains(t, linkTo(t, h, "/purge?topic=email", "Show the messages"), "ended_to=")
+	require.Equal(t, "/messages?topic=email", linkTo(t, h, "/purge?topic=email", "Show the messages"))
 }

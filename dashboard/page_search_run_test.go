@@ -79,7 +79,15 @@ func proceed(t *testing.T, h http.Handler, page *html.Node) []*html.Node {
 
 func lastOf(pages []*html.Node) *html.Node { return pages[len(pages)-1] }
 
-func listed(page *html.Node) []string { return hiddenFields(page)["found"] }
+// listed returns the IDs of the messages that a user can tick.
+func listed(page *html.Node) (ids []string) {
+	for n := range page.Descendants() {
+		if attribute(n, "type") == "checkbox" {
+			ids = append(ids, attribute(n, "value"))
+		}
+	}
+	return ids
+}
 
 func TestASearchKeepsItsHitsUntilItEnds(t *testing.T) {
 	withoutHurry(t, func(t *testing.T) {

@@ -104,7 +104,7 @@ func TestASearchSaysWhatMatched(t *testing.T) {
 		require.Contains(t, unrelated, "order:13:confirmation 3 Matched: record ID")
 		require.NotContains(t, unrelated, "Send again")
 		require.NotContains(t, pageText(page), "SECRET")
-		require.Equal(t, []string{"2", "1"}, hiddenFields(page)["found"])
+		require.Equal(t, []string{"2", "1"}, listed(page))
 		var box string
 		for n := range page.Descendants() {
 			if attribute(n, "name") == "text" {

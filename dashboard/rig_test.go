@@ -177,6 +177,10 @@ func pages(h *Handler, id int64, q url.Values) (paths []string) {
 			paths = append(paths, fmt.Sprintf("%s?id=%d", path, id))
 			continue
 		}
+		if path == "/purge" { // it needs a time in JSON
+			paths = append(paths, path+"?ended_to=2100-01-01T00:00:00Z&"+q.Encode())
+			continue
+		}
 		path = strings.NewReplacer("{$}", "", "{id}", fmt.Sprint(id), "{number}", "1").Replace(path)
 		paths = append(paths, path+"?"+q.Encode())
 	}

@@ -1,7 +1,8 @@
 package dashboard
 
 // routes returns the handlers of all paths. Only a POST may change something or reveal private
-// data. Tests call every route without permission, and from another origin.
+// data, except that the confirmation of an erasure names its recipient. Tests call every route
+// without permission, and from another origin.
 func (h *Handler) routes() map[string]methods {
 	return map[string]methods{
 		"/{$}":                  {get: h.general(h.overviewPage)},
