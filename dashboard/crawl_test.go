@@ -82,7 +82,7 @@ func openToCrawl(t *testing.T, fleet bool, authorize func(*http.Request, Action)
 func pathsOfPages(prefix string, routes map[string]methods, except ...string) (paths []string) {
 	for path, m := range routes {
 		path = strings.NewReplacer("{$}", "", "{id}", "N", "{number}", "N").Replace(path)
-		if m.get != nil && path != "/assets/{name}" && !slices.Contains(except, path) {
+		if m.get != nil && path != "/assets/{name}" && path != "/messages/N/correct" && !slices.Contains(except, path) {
 			paths = append(paths, prefix+path)
 		}
 	}

@@ -24,7 +24,7 @@ var (
 	attributes = strings.Fields(`lang charset name content rel href type src defer class id alt width
 		height aria-label aria-current aria-pressed aria-hidden aria-describedby hidden data-live
 		viewBox preserveAspectRatio role d rx scope datetime title method action formaction value list
-		inputmode pattern autocomplete required maxlength placeholder selected tabindex max min step
+		inputmode pattern autocomplete required maxlength placeholder autocapitalize spellcheck selected tabindex max min step
 		checked open target`)
 )
 

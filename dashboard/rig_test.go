@@ -167,7 +167,7 @@ func seed(t testing.TB, db *gorm.DB, mark string) int64 {
 // pages returns the paths of all pages, for a record and with a query.
 func pages(h *Handler, id int64, q url.Values) (paths []string) {
 	for path, m := range h.routes() {
-		if m.get == nil || strings.HasPrefix(path, "/assets/") || strings.HasSuffix(path, "/reveal") {
+		if m.get == nil || strings.HasPrefix(path, "/assets/") || strings.HasPrefix(path, "/messages/{id}/") {
 			continue
 		}
 		if _, err := h.options.Plugin.GetOperation(h.db, 1); err != nil && strings.Contains(path, "{number}") {

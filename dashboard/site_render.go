@@ -28,6 +28,7 @@ type view struct {
 	Section  string // the highlighted navigation entry; defaults to the path's first segment
 	Live     bool   // the page refreshes its regions that have the attribute data-live
 	Status   int    // the HTTP status; zero means 200
+	Problem  string // why the page's form was refused
 	Data     any
 	Parts    parts // in a Fleet, each database's answer; it replaces Data in the JSON
 }
@@ -209,6 +210,28 @@ func (s *site) readForm(r *http.Request, verb Verb) error {
 	}
 	return s.authorize(r, on(verb, r.PostForm))
 }
+
+// refuseForm responds to a form with an error. If the user can do something about it, it shows the
+// form's page again with the error. again reads that page from a query with the submitted fields.
+func (s *site) refuseForm(
+	w http.ResponseWriter, r *http.Request, err error, again func(r *http.Request) (view, error),
+) {
+	answer := s.answerTo(r, err)
+	correctable := answer.status == http.StatusBadRequest || answer.status == http.StatusConflict
+	if correctable && !wantsJSON(r) && checkValues(filterQuery(r.PostForm)) == nil {
+		r := r.Clone(r.Context())
+		r.URL.RawQuery = r.PostForm.Encode()
+		if v, err := again(r); err == nil {
+			v.Problem, v.Live = answer.text, false
+			s.show(w, r, answer.status, v)
+			return
+		}
+	}
+	s.fail(w, r, answer)
+}
+
+// Entered returns what the user has entered in a field of a form that was refused.
+func (l layout) Entered(name string) string { return l.request.PostForm.Get(name) }
 
 // fail responds with an error, as a page or as JSON.
 func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {

@@ -5,14 +5,15 @@ package dashboard
 // without permission, and from another origin.
 func (h *Handler) routes() map[string]methods {
 	return map[string]methods{
-		"/{$}":                  {get: h.general(h.overviewPage)},
-		"/messages":             {get: h.page(h.messagesPage)},
-		"/messages/{id}":        {get: h.render(h.messagePage)},
-		"/messages/{id}/reveal": {get: backToMessage, post: h.render(h.revealPage)},
-		"/topic":                {get: h.render(h.topicPage)},
-		"/search":               {get: h.page(h.searchForm), post: h.render(h.searchPage)},
-		"/failures":             {get: h.page(h.failuresPage)},
-		"/lanes":                {get: h.general(h.lanesPage)},
+		"/{$}":                   {get: h.general(h.overviewPage)},
+		"/messages":              {get: h.page(h.messagesPage)},
+		"/messages/{id}":         {get: h.render(h.messagePage)},
+		"/messages/{id}/reveal":  {get: backToMessage, post: h.render(h.revealPage)},
+		"/messages/{id}/correct": {get: backToMessage, post: h.correct},
+		"/topic":                 {get: h.render(h.topicPage)},
+		"/search":                {get: h.page(h.searchForm), post: h.render(h.searchPage)},
+		"/failures":              {get: h.page(h.failuresPage)},
+		"/lanes":                 {get: h.general(h.lanesPage)},
 		"/pause": {
 			get: h.render(h.holdPage("pause", "Pause")), post: h.change(Pause, h.pause),
 		},

@@ -1,0 +1,126 @@
+package dashboard
+
+import (
+	"bytes"
+	"errors"
+	"net/http"
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+const correctPath = "/messages/1/correct"
+
+var mistyped = outbox.Message{Topic: "email", TenantID: "acme", Recipient: "bob@gmial.com"}
+
+func revealed(t *testing.T, db *gorm.DB, id int64) outbox.Record {
+	t.Helper()
+	r, err := outbox.Get(db, id, outbox.GetOptions{Reveal: true})
+	require.NoError(t, err)
+	return r
+}
+
+func correctionTo(t *testing.T, db *gorm.DB, recipient string) url.Values {
+	return url.Values{"message_id": {revealed(t, db, 1).MessageID}, "recipient": {recipient}}
+}
+
+func TestACorrectionSendsOneMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		result error
+		id     int64
+	}{
+		"rejected": {policy.Failure{Category: policy.CategoryNumber}, 1},
+		"retrying": {errors.New("no such host"), 1},
+		"sent":     {nil, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log bytes.Buffer
+			h, db := open(t, Options{Reveal: revealAll, Logger: newLog(&log)})
+			enqueue(t, db, 1, mistyped)
+			deliver(t, db, "email", "w", c.result)
+			form := correctionTo(t, db, " bob@gmail.com\u200e")
+			for range 2 { // the second click arrives after the delivery
+				require.Equal(t, "./../messages/"+itoa(c.id), postForm(t, h, correctPath, form))
+				deliver(t, db, "email", "w", nil)
+			}
+			require.Equal(t, map[outbox.Status]int{"sent": int(c.id)}, statuses(t, db))
+			require.Equal(t, "bob@gmail.com", revealed(t, db, c.id).Recipient)
+
+			form.Set("recipient", "eve@example.com") // from a tab that was open before
+			require.Equal(t, http.StatusConflict, request(h, http.MethodPost, correctPath, form).Code)
+
+			require.Len(t, getJSON(t, h, "/operations")["operations"], 1)
+			require.Contains(t, log.String(), "action=correct topic=email tenant_id=acme corrected=1")
+			require.NotContains(t, log.String()+pageText(get(t, h, "/operations/1")), "bob@")
+		})
+	}
+}
+
+func TestACorrectedMessageKeepsItsSchedule(t *testing.T) {
+	h, db := open(t, Options{Reveal: revealAll})
+	m := mistyped
+	m.Delay = week
+	before := revealed(t, db, enqueue(t, db, 1, m))
+	w := request(h, http.MethodPost, correctPath, correctionTo(t, db, "bob@gmail.com"), "Accept", "application/json")
+	require.Equal(t, map[string]any{"id": 1.0}, decode(t, w))
+	after := revealed(t, db, 1)
+	require.Equal(t, "bob@gmail.com", after.Recipient)
+	require.Equal(t, before.DueAt, after.DueAt)
+}
+
+func TestSomeMessagesCannotBeCorrected(t *testing.T) {
+	for why, columns := range map[string]map[string]any{
+		"suppressed": {"status": "rejected", "last_error_category": "suppressed"},
+		"deleted":    {"status": "sent", "redacted_at": time.Now()},
+		"cancelled":  {"status": "cancelled"},
+		"expired":    {"status": "failed", "expires_at": time.Now().Add(-time.Hour)},
+	} {
+		h, db := open(t, Options{Reveal: revealAll})
+		enqueue(t, db, 1, mistyped)
+		require.NoError(t, db.Table("outbox").Where("id = 1").Updates(columns).Error)
+		before := revealed(t, db, 1)
+		require.NotContains(t, pageText(get(t, h, "/messages/1")), "Correct and send")
+		w := request(h, http.MethodPost, correctPath, correctionTo(t, db, "bob@gmail.com"), "Accept", "application/json")
+		require.Equal(t, http.StatusConflict, w.Code)
+		require.Contains(t, decode(t, w)["error"], why)
+		require.Equal(t, before, revealed(t, db, 1))
+	}
+}
+
+func TestARefusedCorrectionKeepsItsForm(t *testing.T) {
+	h, db := open(t, Options{Reveal: revealAll})
+	enqueue(t, db, 1, mistyped)
+	for recipient, problem := range map[string]string{
+		" ": "Enter the correct recipient", "bob@gmial.com": "already has this recipient",
+		"bob.gmail.com": "Enter one email address", "a@example.com, b@example.com": "Enter one email address",
+	} {
+		w := request(h, http.MethodPost, correctPath, correctionTo(t, db, recipient))
+		require.Equal(t, http.StatusBadRequest, w.Code)
+		require.Contains(t, w.Body.String(), problem)
+		require.Contains(t, w.Body.String(), `name="recipient" value="`+recipient+`"`)
+	}
+	require.Equal(t, mistyped.Recipient, revealed(t, db, 1).Recipient)
+}
+
+func TestACorrectionNeedsItsVerbAndReveal(t *testing.T) {
+	otherVerbs := func(_ *http.Request, a Action) error {
+		switch a.Verb {
+		case View, Pause, Redrive, Cancel, Purge:
+			return nil
+		}
+		return errors.New("not listed")
+	}
+	for _, o := range []Options{{Authorize: otherVerbs, Reveal: revealAll}, {Authorize: everything}} {
+		h, db := open(t, o)
+		enqueue(t, db, 1, mistyped)
+		require.NotContains(t, pageText(get(t, h, "/messages/1")), "Correct")
+		w := request(h, http.MethodPost, correctPath, correctionTo(t, db, "eve@example.com"))
+		require.Equal(t, http.StatusForbidden, w.Code)
+		require.Equal(t, mistyped.Recipient, revealed(t, db, 1).Recipient)
+	}
+}
