@@ -24,7 +24,7 @@ func (in *installation) matchOlder(
 	parts := m.term.word.Parts()
 	if err == nil && m.Words && len(parts) > 0 && m.room > 0 && hasTimeToScan(db) {
 		err = store.SearchKeys(in.store, db, selection, store.KeySearch{
-			Parts: parts, Matches: m.term.word.In,
+			Parts: parts, Matches: m.term.word.InKey,
 			Before: before, Deadline: time.Now().Add(searchKeysFor),
 		}, m.examiner(m.takeOlder))
 	}

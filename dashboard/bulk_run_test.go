@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -374,32 +373,34 @@ const (
 	tick      = 5 * time.Millisecond
 )
 
-// After an operation, the messages no longer match its filter. The link to them has to find them.
+// The list offers actions on everything that it has, so it must have only the operation's messages.
 func TestTheLinkToTheMessagesOfAnOperation(t *testing.T) {
 	h, db := open(t, Options{})
-	enqueue(t, db, 3, outbox.Message{Topic: "email", Type: "invoice"})
+	invoice := outbox.Message{Topic: "email", Type: "invoice"}
+	enqueue(t, db, 1, invoice)
+	deliver(t, db, "email", "", nil)
+	enqueue(t, db, 3, invoice)
 	deliver(t, db, "email", "", policy.Failure{Category: policy.CategoryRejected, Code: "550"})
-	for i, c := range []struct {
-		verb  string
-		query url.Values
-		link  string
+	require.NoError(t, db.Exec("UPDATE outbox SET status = 'cancelled' WHERE id = 2").Error)
+	backdate(t, db, time.Minute)
+	for _, c := range []struct {
+		path   string
+		query  url.Values
+		listed []string
 	}{
-		{"redrive", url.Values{"topic": {"email"}, "code": {"550"}, "status": {"rejected"}}, "messages?topic=email"},
-		{"cancel", url.Values{"type": {"invoice"}, "status": {"pending"}}, "messages?status=cancelled&type=invoice"},
-		{"purge", url.Values{"topic": {"email"}}, ""},
+		{"/redrive", url.Values{"topic": {"email"}, "code": {"550"}, "status": {"rejected"}}, nil},
+		{"/cancel", url.Values{"type": {"invoice"}, "status": {"pending"}}, []string{"4", "3"}},
+		{"/send-again", url.Values{"topic": {"email"}}, []string{"1"}},
+		{"/purge", url.Values{"topic": {"email"}}, nil},
 	} {
-		form := preview(t, h, "/"+c.verb, c.query)
-		require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/"+c.verb, form).Code)
-		var link string
-		for n := range get(t, h, "/operations/"+strconv.Itoa(i+1)).Descendants() {
-			if n.Data == "a" && pageText(n) == "Show the messages" {
-				link = strings.TrimPrefix(attribute(n, "href"), "../")
-			}
+		result := postForm(t, h, c.path, preview(t, h, c.path, c.query))
+		if c.listed == nil {
+			require.NotContains(t, pageText(get(t, h, result)), "Show the messages", c.path)
+			continue
 		}
-		require.Equal(t, c.link, link, c.verb)
-		if link != "" {
-			require.Contains(t, pageText(get(t, h, "/"+link)), "email invoice")
-		}
+		v := visit(t, h, result)
+		v.press("Show the messages")
+		require.Equal(t, c.listed, listed(v.root), c.path)
 	}
 }
 

@@ -91,7 +91,7 @@ func (s searched) fields() url.Values {
 
 // asking adds the search term and its filter to fields, and returns them.
 func (s searched) asking(fields url.Values) url.Values {
-	for name, values := range s.Within {
+	for name, values := range exactly(s.Within) {
 		fields[name] = values
 	}
 	fields.Set("text", s.Text)

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -104,7 +105,8 @@ func (s *site) serve(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	r = r.WithContext(ctx)
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	if err := checkParameters(r); err != nil {
+	r, err := trimTyped(r)
+	if err = cmp.Or(err, checkParameters(r)); err != nil {
 		s.fail(w, r, err)
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -67,6 +68,9 @@ func queryOfPairs(pairs []string) url.Values {
 
 // With returns the relative URL of a path of the dashboard with a query.
 func (l layout) With(path string, q url.Values) string {
+	if slices.Contains(typedPaths, path) {
+		q = exactly(q)
+	}
 	if len(q) > 0 {
 		path += "?" + q.Encode()
 	}
@@ -182,56 +186,6 @@ func (s *site) render(show func(r *http.Request) (view, error)) http.HandlerFunc
 		s.show(w, r, cmp.Or(v.Status, http.StatusOK), v)
 	}
 }
-
-// change returns the handler of a form that changes something. do makes the change. It returns the
-// page to which a browser is redirected, relative to the overview, and the data for a JSON
-// response.
-func (s *site) change(
-	verb Verb, do func(r *http.Request) (next string, data any, err error),
-) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if err := s.readForm(r, verb); err != nil {
-			s.fail(w, r, err)
-			return
-		}
-		next, data, err := do(r)
-		if err != nil {
-			s.fail(w, r, err)
-			return
-		}
-		goTo(w, r, s.landing(r, next, r.PostForm), data)
-	}
-}
-
-// readForm parses the form of a request. It returns an error if the user may not send it.
-func (s *site) readForm(r *http.Request, verb Verb) error {
-	if err := r.ParseForm(); err != nil {
-		return refusal{http.StatusBadRequest, "The form is malformed or too long."}
-	}
-	return s.authorize(r, on(verb, r.PostForm))
-}
-
-// refuseForm responds to a form with an error. If the user can do something about it, it shows the
-// form's page again with the error. again reads that page from a query with the submitted fields.
-func (s *site) refuseForm(
-	w http.ResponseWriter, r *http.Request, err error, again func(r *http.Request) (view, error),
-) {
-	answer := s.answerTo(r, err)
-	correctable := answer.status == http.StatusBadRequest || answer.status == http.StatusConflict
-	if correctable && !wantsJSON(r) && checkValues(filterQuery(r.PostForm)) == nil {
-		r := r.Clone(r.Context())
-		r.URL.RawQuery = r.PostForm.Encode()
-		if v, err := again(r); err == nil {
-			v.Problem, v.Live = answer.text, false
-			s.show(w, r, answer.status, v)
-			return
-		}
-	}
-	s.fail(w, r, answer)
-}
-
-// Entered returns what the user has entered in a field of a form that was refused.
-func (l layout) Entered(name string) string { return l.request.PostForm.Get(name) }
 
 // fail responds with an error, as a page or as JSON.
 func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {

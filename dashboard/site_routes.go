@@ -14,13 +14,9 @@ func (h *Handler) routes() map[string]methods {
 		"/search":                {get: h.page(h.searchForm), post: h.render(h.searchPage)},
 		"/failures":              {get: h.page(h.failuresPage)},
 		"/lanes":                 {get: h.general(h.lanesPage)},
-		"/pause": {
-			get: h.render(h.holdPage("pause", "Pause")), post: h.change(Pause, h.pause),
-		},
-		"/resume": {
-			get: h.render(h.holdPage("resume", "Resume")), post: h.change(Pause, h.resume),
-		},
-		"/rate": {get: h.render(h.ratePage), post: h.change(Pause, h.setRate)},
+		"/pause":                 h.form(h.holdPage("pause", "Pause"), h.pause),
+		"/resume":                h.form(h.holdPage("resume", "Resume"), h.resume),
+		"/rate":                  h.form(h.ratePage, h.setRate),
 		"/redrive": {
 			get: h.render(h.confirmPage(Redrive)), post: h.change(Redrive, h.begin(Redrive)),
 		},

@@ -58,7 +58,7 @@ type continuation struct {
 func (l layout) continuation(path string, q url.Values, periods ...*period) *continuation {
 	for _, p := range periods {
 		if p != nil && p.Unfinished() && p.scan.earlier && !p.scan.long {
-			return &continuation{Action: l.URL(path), Query: q, Busy: p.scan.asked}
+			return &continuation{Action: l.URL(path), Query: exactly(q), Busy: p.scan.asked}
 		}
 	}
 	return nil
