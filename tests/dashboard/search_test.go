@@ -136,7 +136,7 @@ func TestAFleetsSearchContinuesWithoutAClick(t *testing.T) {
 	lookAt(page, "search-fleet")
 	page.Press("Delete content")
 	require.Contains(t, browser.Eval[string](page, `document.activeElement.validationMessage`), "Select the messages")
-	require.Contains(t, page.Text(".final"), "select first")
+	require.Contains(t, page.Text(".bulk"), "Select the messages first")
 	require.Contains(t, page.OpenIn("order_confirmation", "email").URL(), "/databases/EU/messages/5000")
 }
 
@@ -154,11 +154,11 @@ func TestAButtonThatNeedsTicksBlocksNothingElse(t *testing.T) {
 		require.Equal(t, home+"search", page.URL())
 	}
 	refused()
+	page.Tick("Select record 51")
 	page.Click("Cancel")
-	require.Contains(t, page.Text("h1"), "Cancel 50 messages")
+	require.Contains(t, page.Text("h1"), "Cancel 1 message")
 	refused()
 	page.Tick("Select record 51")
-	require.NotContains(t, page.Text(".final"), "select first")
 	page.Click("Delete content")
 	require.Contains(t, page.Text("h1"), "Delete the content of")
 }

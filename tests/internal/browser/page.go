@@ -274,6 +274,14 @@ func (p *Page) Await(expression string) {
 	run(p, "wait for "+expression, chromedp.Poll[chromedp.Void](expression, chromedp.WithPollingTimeout(stepTimeout)))
 }
 
+// Back presses the browser's Back, and waits until a CSS selector matches on the page, which may
+// have replaced itself first.
+func (p *Page) Back(selector string) {
+	p.Helper()
+	Eval[any](p, "setTimeout(() => history.back())")
+	p.do("go back to "+selector, chromedp.WaitReady(chromedp.CSS(selector)))
+}
+
 // load runs steps that open a page.
 func (p *Page) load(what string, steps ...chromedp.Action[chromedp.Void]) {
 	p.Helper()
