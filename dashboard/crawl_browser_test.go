@@ -235,6 +235,9 @@ func (c *crawler) checkConfirmation(step click, page *crawledPage) {
 	switch from := step.from; {
 	case strings.Contains(from.url.Path, "/operations/"): // it shows only a filter
 		return
+	case isConfirmation(from.url): // a redrive offers "Retry now" for a number of messages
+		assert.Regexp(t, `\b`+strconv.Itoa(n)+` messages? ha\w+ not failed for good`, pageText(from.root), step)
+		return
 	case path.Base(from.url.Path) == "failures":
 		c.checkGroup(step, n)
 		return

@@ -24,8 +24,8 @@ var (
 	attributes = strings.Fields(`lang charset name content rel href type src defer class id alt width
 		height aria-label aria-current aria-pressed aria-hidden aria-describedby hidden data-live
 		viewBox preserveAspectRatio role d rx scope datetime title method action formaction value list
-		inputmode pattern autocomplete required maxlength placeholder autocapitalize spellcheck selected tabindex max min step
-		checked open target`)
+		inputmode pattern autocomplete required maxlength placeholder selected tabindex max min step
+		checked open target autocapitalize spellcheck data-done`)
 )
 
 // A message can contain anything, and so can a link that somebody sends.
@@ -52,6 +52,7 @@ func TestHostileDataAddsNothingToAPage(t *testing.T) {
 			q.Set("blocking", "1")
 			q.Set("no_code", "1")
 			q.Set("late", "1")
+			q.Set("past_expiry", "1")
 			form := preview(t, h, "/cancel", url.Values{"topic": {mark}, "type": {mark}})
 			form.Set("count", "1")
 			require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/cancel", form).Code)

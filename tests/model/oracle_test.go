@@ -333,7 +333,8 @@ func (m *model) sent(r *modelRecord, owner string, a answer, s *outbox.Summary) 
 func (m *model) redrive(selects func(*modelRecord) bool, limit int, spacing time.Duration, dryRun bool) (n int64) {
 	var dead []*modelRecord
 	for _, r := range m.records {
-		if (r.status == outbox.StatusRejected || r.status == outbox.StatusFailed) && selects(r) {
+		expired := r.expires != never && r.expires <= m.now
+		if (r.status == outbox.StatusRejected || r.status == outbox.StatusFailed) && selects(r) && !expired {
 			dead = append(dead, r)
 		}
 	}
