@@ -17,11 +17,6 @@ func (s *site) change(verb Verb, do changeFunc) http.HandlerFunc {
 
 type changeFunc = func(r *http.Request) (next string, data any, err error)
 
-// form returns the handlers of a page whose form changes a lane.
-func (s *site) form(page func(r *http.Request) (view, error), do changeFunc) methods {
-	return methods{get: s.render(page), post: s.changeOn(page, Pause, do)}
-}
-
 // changeOn is like change, but shows a refused form again on its page, unless that is nil.
 func (s *site) changeOn(
 	page func(r *http.Request) (view, error), verb Verb, do changeFunc,
@@ -104,8 +99,9 @@ func trimTyped(r *http.Request) (*http.Request, error) {
 
 // isPadded reports whether a value of a filter begins or ends with a space.
 func isPadded(q url.Values) bool {
+	padded := func(value string) bool { return value != strings.TrimSpace(value) }
 	return slices.ContainsFunc(allFilterNames, func(name string) bool {
-		return slices.ContainsFunc(q[name], func(v string) bool { return v != strings.TrimSpace(v) })
+		return slices.ContainsFunc(q[name], padded)
 	})
 }
 

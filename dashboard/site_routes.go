@@ -4,6 +4,7 @@ package dashboard
 // data, except that the confirmation of an erasure names its recipient. Tests call every route
 // without permission, and from another origin.
 func (h *Handler) routes() map[string]methods {
+	pause, resume := h.holdPage("pause", "Pause"), h.holdPage("resume", "Resume")
 	return map[string]methods{
 		"/{$}":                   {get: h.general(h.overviewPage)},
 		"/messages":              {get: h.page(h.messagesPage)},
@@ -14,9 +15,11 @@ func (h *Handler) routes() map[string]methods {
 		"/search":                {get: h.page(h.searchForm), post: h.render(h.searchPage)},
 		"/failures":              {get: h.page(h.failuresPage)},
 		"/lanes":                 {get: h.general(h.lanesPage)},
-		"/pause":                 h.form(h.holdPage("pause", "Pause"), h.pause),
-		"/resume":                h.form(h.holdPage("resume", "Resume"), h.resume),
-		"/rate":                  h.form(h.ratePage, h.setRate),
+		"/pause":                 {get: h.render(pause), post: h.changeOn(pause, Pause, h.pause)},
+		"/resume":                {get: h.render(resume), post: h.changeOn(resume, Pause, h.resume)},
+		"/rate": {
+			get: h.render(h.ratePage), post: h.changeOn(h.ratePage, Pause, h.setRate),
+		},
 		"/redrive": {
 			get: h.render(h.confirmPage(Redrive)), post: h.change(Redrive, h.begin(Redrive)),
 		},

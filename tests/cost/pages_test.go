@@ -70,6 +70,8 @@ var pages = []entry{
 	{"/messages/{id}/reveal", bounded, func(w *world) error {
 		return post(fmt.Sprint("/messages/", w.take("sent").ID, "/reveal"), "")(w)
 	}},
+	{"/messages/{id}/correct: a dead message", bounded, correct("dead")},
+	{"/messages/{id}/correct: a sent message", bounded, correct("sent")},
 	{"/search", inTime, post("/search", "text=nobody@example.invalid")},
 	{"/search: for a word", inTime, post("/search", "text=48213")},
 	{"/pause: a topic", bounded, form("/pause", "topic=email")},
@@ -130,6 +132,15 @@ func post(path, form string) func(*world) error {
 func form(path, values string) func(*world) error {
 	return func(w *world) error {
 		return errors.Join(get(path+"?"+values)(w), post(path, values)(w))
+	}
+}
+
+// correct corrects the recipient of a record in a state.
+func correct(state string) func(*world) error {
+	return func(w *world) error {
+		r := w.take(state)
+		values := "recipient=corrected@example.invalid&message_id=" + r.MessageID
+		return post(fmt.Sprint("/messages/", r.ID, "/correct"), values)(w)
 	}
 }
 

@@ -87,7 +87,7 @@ func TestAPurgeKeepsWhatNobodyHasHandled(t *testing.T) {
 		page.Click("Purge all")
 		require.Regexp(page, `Sent\s+60\s*$`, page.Text("#statuses"))
 		require.Contains(page, page.Text("#kept"), "6 rejected")
-		page.Click("Purge these too")
+		page.Click("Include them")
 		require.Regexp(page, `Sent\s+60\s+Rejected\s+6`, page.Text("#statuses"))
 		page.Click("Keep them")
 		confirm(page, "Purge")
