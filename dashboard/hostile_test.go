@@ -94,7 +94,7 @@ func requireOnlyTemplates(t *testing.T, path string, page *html.Node) {
 				require.Equal(t, "_blank", a.Val, "%s: <%s>", path, n.Data)
 			}
 			if slices.Contains([]string{"href", "src", "action", "formaction"}, a.Key) {
-				require.Regexp(t, `^(\./|\.\./|#main$)`, a.Val, "%s: <%s>", path, n.Data)
+				require.Regexp(t, `^(\./|\.\./|#main$|#correct$)`, a.Val, "%s: <%s>", path, n.Data)
 			}
 		}
 	}

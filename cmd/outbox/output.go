@@ -147,6 +147,7 @@ type tally struct {
 	left     *outbox.Remainder // selected messages that a deletion has left; nil: not counted
 	copies   []int64           // those of them that are copies of the selected ones
 	mentions []int64           // other messages whose payload has the address of a deletion
+	expired  int64             // selected messages that a redrive has left
 	err      error             // why the command stopped early, or found nothing
 }
 
@@ -160,6 +161,9 @@ func (c *call) report(t tally) error {
 	v := map[string]any{t.done: t.count, "dry_run": t.dryRun, "complete": complete && !t.more}
 	if t.left != nil {
 		v["remaining"] = t.left
+	}
+	if t.expired > 0 {
+		v["expired"] = t.expired
 	}
 	if len(t.copies) > 0 {
 		v["copies"] = t.copies

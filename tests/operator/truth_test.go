@@ -73,9 +73,11 @@ func TestTheCommandNamesWhatARedriveDoesNotSend(t *testing.T) {
 	r := rig.New(t)
 	failCodes(t, r.DB)
 	require.NoError(t, outbox.Pause(r.DB, outbox.Lane{Topic: "email"}, outbox.PauseOptions{}))
-	p := command(t, r.DSN, "redrive", "--topic", "email", "--json")
+	p := command(t, r.DSN, "redrive", "--topic", "email", "--json", "--dry-run")
 	require.Zero(t, p.run(t), p.stderr.String())
-	require.JSONEq(t, `{"redriven": 3, "dry_run": false, "complete": true}`, p.stdout.String())
+	require.JSONEq(t, `{"redriven": 3, "expired": 3, "dry_run": true, "complete": true}`, p.stdout.String())
+	p = command(t, r.DSN, "redrive", "--topic", "email")
+	require.Zero(t, p.run(t), p.stderr.String())
 	require.Contains(t, p.stderr.String(), "left out because they have expired: 3 of email code")
 	require.Contains(t, p.stderr.String(), "topic email is held (paused)")
 }
