@@ -154,7 +154,7 @@ func checkLapsedInBatch(t *testing.T, db *gorm.DB) {
 	for i, again := range enqueue(t, db, keyed("a", ""), keyed("b", ""), keyed("d", ""), keyed("e", "")) {
 		require.Equal(t, repeat(rs[[]int{5, 4, 1, 0}[i]]), again)
 	}
-	outboxtest.RequireCount(t, db, 3+5, outboxtest.Match{})
+	require.Len(t, records(t, db), 3+5)
 }
 
 func checkLapsedRollback(t *testing.T, db *gorm.DB) {

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
-	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
@@ -31,18 +30,4 @@ func TestAnInsertSkipsTheRouteAndFailsForARepeatedKey(t *testing.T) {
 	tx := rig.Begin(t, db)
 	require.Equal(t, "23505", rig.SQLState(tx.Exec(keyed).Error))
 	require.Error(t, tx.Commit().Error)
-}
-
-func TestMatchFindsCancelledRecordsButNotRoutedKeys(t *testing.T) {
-	route := func(_ *gorm.DB, m outbox.Message) ([]outbox.Message, error) {
-		sms, push := m, m
-		sms.Topic, push.Topic = "sms", "push"
-		return []outbox.Message{sms, push}, nil
-	}
-	db := sqlitetest.Open(t, outbox.Plugin{Route: route})
-	rig.Enqueue(t, db, rig.Keyed("a", "", "order:7"))
-	outboxtest.RequireNotEnqueued(t, db, outboxtest.Match{IdempotencyKey: "order:7"})
-	_, err := outbox.CancelAll(db, outbox.CancelOptions{Filter: outbox.Filter{IdempotencyKey: "order:7"}})
-	require.NoError(t, err)
-	require.Equal(t, outbox.StatusCancelled, outboxtest.RequireEnqueued(t, db, outboxtest.Match{Topic: "sms"}).Status)
 }
