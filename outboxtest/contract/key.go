@@ -51,7 +51,7 @@ func checkKeyRepeated(t *testing.T, db *gorm.DB) {
 	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
 		require.NoError(t, tx.Create(&shopOrder{ID: 7}).Error)
 		second := keyed("order-7", "later transaction")
-		second.Topic, second.Payload, second.Delay, second.MaxAttempts = "other", "other", 1000, 99
+		second.Recipient, second.Payload, second.Delay, second.MaxAttempts = "other", "other", 1000, 99
 		require.Equal(t, repeat(first), enqueueIn(t, tx, second))
 		return tx.Create(&shopOrder{ID: 8}).Error // the transaction is still usable
 	}))
