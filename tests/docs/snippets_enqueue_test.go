@@ -141,21 +141,15 @@ func cancelReminder(tx *gorm.DB) error {
 	return err
 }
 
-func cancelClaimedReminder(db *gorm.DB) error {
-	_, err := outbox.CancelAll(db, outbox.CancelOptions{
-		Filter: outbox.Filter{IdempotencyKey: "reminder:invoice-17"},
-	})
-	return err
-}
-
-func TestCancellingAfterTheCommit(t *testing.T) {
+func TestCancellingAClaimedReminder(t *testing.T) {
 	db := installed(t)
 	require.NoError(t, db.Transaction(scheduleReminder))
 	rig.Exec(t, db, "UPDATE outbox SET status = 'processing', attempts = 1, lease_token = 'token', "+
 		"lease_owner = 'gone', leased_until = '2020-01-01 00:00:00'")
 	require.NoError(t, db.Transaction(cancelReminder))
 	require.Equal(t, outbox.StatusProcessing, rig.Records(t, db)[0].Status)
-	require.NoError(t, cancelClaimedReminder(db))
+	outboxtest.Elapse(t, db, 25*time.Hour)
+	require.Equal(t, 1, rig.Drain(t, db, outbox.TransportFunc(rig.Accept)).Cancelled)
 	require.Equal(t, outbox.StatusCancelled, rig.Records(t, db)[0].Status)
 }
 

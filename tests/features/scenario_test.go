@@ -181,8 +181,7 @@ func (s *shop) remindersAndDigests() {
 	comment := func(tx *gorm.DB) error {
 		return tx.Create(&Comment{ReaderID: "u7", ReaderEmail: "ada@example.com"}).Error
 	}
-	s.commit(scheduleReminder)
-	require.NoError(s, cancelClaimedReminder(s.db))
+	s.commit(scheduleReminder, cancelReminder)
 	require.Zero(s, rig.Scalar[int](s, s.db,
 		"SELECT count(*) FROM outbox WHERE type = 'payment_reminder' AND status <> 'cancelled'"))
 	s.commit(scheduleReminder, sendLoginCode, comment, comment)

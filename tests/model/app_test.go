@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -92,12 +93,22 @@ func (m *machine) enqueue(t *rapid.T, tx *gorm.DB) {
 		messages[i], shadows[i] = m.message(t)
 	}
 	receipts, err := outbox.EnqueueAll(tx, messages)
-	require.NoError(t, err)
+	for _, a := range shadows {
+		if a.key != "" && slices.ContainsFunc(shadows, func(b *modelRecord) bool {
+			return a.key == b.key && a.tenant == b.tenant && a.topic != b.topic
+		}) {
+			require.ErrorIs(t, err, outbox.ErrInvalid)
+			return
+		}
+	}
+	require.Len(t, receipts, len(messages), "%v", err)
 	last := int64(0)
 	if n := len(m.oracle.records); n > 0 {
 		last = m.oracle.records[n-1].receipt.ID
 	}
-	require.Equal(t, m.oracle.enqueue(shadows, receipts), receipts)
+	want, wantErr := m.oracle.enqueue(shadows, receipts)
+	require.ErrorIs(t, err, wantErr)
+	require.Equal(t, want, receipts)
 	for _, r := range shadows {
 		switch {
 		case r.receipt.ID == 0:
@@ -196,7 +207,15 @@ func (m *machine) anyID(t *rapid.T) int64 {
 func (m *machine) cancel(t *rapid.T, tx *gorm.DB) {
 	filter, selects := m.filter(t)
 	filter.Many = true
-	want := m.oracle.cancel(selects)
+	for _, h := range m.held {
+		if h != nil && slices.ContainsFunc(h.claims[h.inside():], func(c delivered) bool {
+			r := m.oracle.find(c.ID)
+			return r != nil && selects(r)
+		}) {
+			return // whether a queued message still starts depends on the real clock
+		}
+	}
+	want := m.oracle.cancel(selects, filter.IDs != nil || filter.IdempotencyKey != "")
 	got, err := outbox.Cancel(tx, filter)
 	require.NoError(t, err)
 	require.Equal(t, want, got)

@@ -34,6 +34,7 @@ type modelRecord struct {
 	recipient                string
 	replaces                 int64 // the record whose key it took over, or itself if it was revised
 	once                     bool
+	marked                   bool // it was cancelled while it was claimed
 
 	status                 outbox.Status
 	attempts, most         int
@@ -100,11 +101,13 @@ func (m *model) byKey(tenant, key string) *modelRecord {
 // up.
 func (m *model) lapsed(r *modelRecord) bool {
 	return r.status == outbox.StatusCancelled || r.status == outbox.StatusExpired ||
+		r.status == outbox.StatusProcessing && r.marked ||
 		r.status == outbox.StatusPending && r.expires != never && r.expires <= m.now
 }
 
-// enqueue adds the messages of one call, which got these receipts, and returns those expected.
-func (m *model) enqueue(messages []*modelRecord, got []outbox.Receipt) (want []outbox.Receipt) {
+// enqueue adds the messages of one call, which got these receipts, and returns those expected
+// and the expected error.
+func (m *model) enqueue(messages []*modelRecord, got []outbox.Receipt) (want []outbox.Receipt, err error) {
 	var fresh []*modelRecord
 	for i, r := range messages {
 		holder := m.byKey(r.tenant, r.key)
@@ -120,11 +123,14 @@ func (m *model) enqueue(messages []*modelRecord, got []outbox.Receipt) (want []o
 			want = append(want, r.receipt)
 			continue
 		}
+		if holder.topic != r.topic {
+			err = outbox.ErrKeyInUse
+		}
 		again := outbox.Receipt{ID: holder.receipt.ID, MessageID: holder.receipt.MessageID, Status: holder.status}
 		want = append(want, again)
 	}
 	slices.SortFunc(m.records, func(a, b *modelRecord) int { return cmp.Compare(a.receipt.ID, b.receipt.ID) })
-	return want
+	return want, err
 }
 
 func (m *model) remove(gone func(*modelRecord) bool) { m.records = slices.DeleteFunc(m.records, gone) }
@@ -202,6 +208,9 @@ func (m *model) claimBatch(batch []*modelRecord, owner string, s *outbox.Summary
 		}
 		s.Claimed++
 		switch {
+		case r.marked:
+			s.Cancelled++
+			m.end(r, outbox.StatusCancelled)
 		case v == deliver:
 			r.status, r.holder, r.claimed, r.leasedUntil = outbox.StatusProcessing, owner, m.now, m.now+modelLease
 			r.attempts++
@@ -255,11 +264,16 @@ func (m *model) release(id int64, owner string, s *outbox.Summary) {
 		s.Lost++
 		return
 	}
+	r.attempts--
+	if r.marked {
+		s.Cancelled++
+		m.end(r, outbox.StatusCancelled)
+		return
+	}
 	s.Released++
 	due, moved := r.due, r.moved
 	m.wait(r, 0)
 	r.due, r.moved = due, moved
-	r.attempts--
 }
 
 // held gives a record if the owner's claim still holds it: the fence. It is nil if another claim
@@ -289,6 +303,7 @@ func (m *model) settle(id int64, owner string, a answer, s *outbox.Summary) {
 	if a.unknown && !(a.unattempted && !a.permanent) && r.unknownSince == never {
 		r.unknownSince = r.claimed
 	}
+	counts, due, moved := *s, r.due, r.moved
 	switch {
 	case a.permanent:
 		s.Rejected++
@@ -310,6 +325,11 @@ func (m *model) settle(id int64, owner string, a answer, s *outbox.Summary) {
 	default:
 		s.Retried++
 		m.retry(r, max(min(modelBackoff<<(r.attempts-1), modelMost), a.retryAfter))
+	}
+	if r.marked {
+		*s, r.due, r.moved = counts, due, moved
+		s.Cancelled++
+		m.end(r, outbox.StatusCancelled)
 	}
 	if a.permanent || !a.unattempted {
 		r.remember(r.attempts, r.status, r.category, r.code, owner)
@@ -353,10 +373,15 @@ func (m *model) redrive(selects func(*modelRecord) bool, limit int, spacing time
 	return int64(len(dead))
 }
 
-// cancel withdraws those of the selected that no worker has.
-func (m *model) cancel(selects func(*modelRecord) bool) (n int64) {
+// cancel ends those of the selected that no worker has, and marks the others. It ends the dead ones
+// only if the filter names its messages.
+func (m *model) cancel(selects func(*modelRecord) bool, named bool) (n int64) {
 	for _, r := range m.records {
-		if r.status == outbox.StatusPending && selects(r) {
+		switch {
+		case !selects(r):
+		case r.status == outbox.StatusProcessing:
+			r.marked = true
+		case r.status == outbox.StatusPending || r.status.Dead() && named:
 			m.end(r, outbox.StatusCancelled)
 			n++
 		}

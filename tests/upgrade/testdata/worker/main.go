@@ -77,17 +77,22 @@ func run(dialector gorm.Dialector, path string, failing []string) error {
 	}()
 	ended := make(chan error)
 	go func() { ended <- enqueue(ctx, db) }()
-	go func() { ended <- failAll(ctx, db, failing) }()
+	go func() { ended <- failAll(ctx, db, failing, path+".wait") }()
 	return errors.Join(processor.Run(ctx), <-ended, <-ended)
 }
 
 // failAll fails every message of the topics until ctx ends. It logs nothing, because the test takes
-// any log line for a problem.
-func failAll(ctx context.Context, db *gorm.DB, topics []string) error {
+// any log line for a problem. Attempts hang while the file wait exists.
+func failAll(ctx context.Context, db *gorm.DB, topics []string, wait string) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	fail := func(context.Context, outbox.Delivery) (string, error) { return "", io.EOF }
+	fail := func(context.Context, outbox.Delivery) (string, error) {
+		for _, err := os.Stat(wait); err == nil && ctx.Err() == nil; _, err = os.Stat(wait) {
+			<-time.After(10 * time.Millisecond)
+		}
+		return "", io.EOF
+	}
 	transports := map[string]outbox.Transport{}
 	for _, topic := range topics {
 		transports[topic] = outbox.TransportFunc(fail)
