@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/gorm-outbox/outbox/internal/address"
-	"github.com/gorm-outbox/outbox/internal/keys"
+	"github.com/gorm-outbox/outbox/internal/keys/copykey"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/gorm-outbox/outbox/internal/word"
 )
@@ -69,7 +69,7 @@ func (t searchTerm) respell(selection store.Filter) (others []store.Filter) {
 // isKey reports whether the text is a key, or the key of its original before a Route.
 func (t searchTerm) isKey(key string) bool {
 	return slices.ContainsFunc(t.spellings, func(text string) bool {
-		prefix, digits := keys.OfCopies(text)
+		prefix, digits := copykey.OfCopies(text)
 		hash, routed := strings.CutPrefix(key, prefix)
 		return key == text || routed && len(hash) == digits
 	})
