@@ -155,10 +155,10 @@ func TestFairDeliversFromANarrowTenantColumn(t *testing.T) {
 // The copies of a long key have "#" where the key goes on. A collation for a language sorts "_"
 // before "#", and "C" sorts it after, so the column and the database can disagree.
 func TestALongKeyIsFoundInAColumnWithItsOwnCollation(t *testing.T) {
-	db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
-	require.NoError(t, db.Use(outbox.Plugin{}))
 	for _, collation := range []string{"C", "default", "und-x-icu"} {
 		t.Run(collation, func(t *testing.T) {
+			db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
+			require.NoError(t, db.Use(outbox.Plugin{}))
 			if rig.Scalar[int](t, db, "SELECT count(*) FROM pg_collation WHERE collname = ?", collation) == 0 {
 				t.Skip("this server was built without ICU")
 			}
