@@ -166,11 +166,8 @@ func TestAnActionOnTickedMessages(t *testing.T) {
 	text := pageText(get(t, h, "/purge?"+q.Encode()))
 	require.Contains(t, text, "There is nothing to do")
 
-	// A dead message that blocks its ordering key can be cancelled, others cannot.
+	// A dead message can be cancelled by its ID.
 	q.Set("id", itoa(last-1))
-	require.Equal(t, "", preview(t, h, "/cancel", q).Get("count"))
-	blocks := map[string]any{"blocks_key": true, "ordering_key": "k"}
-	require.NoError(t, db.Table("outbox").Where("id = ?", last-1).Updates(blocks).Error)
 	require.Equal(t, http.StatusSeeOther, request(h, http.MethodPost, "/cancel", preview(t, h, "/cancel", q)).Code)
 	require.Equal(t, map[outbox.Status]int{"rejected": 2, "cancelled": 1}, statuses(t, db))
 	require.Contains(t, pageText(get(t, h, "/operations/2")), "The message has been cancelled.")

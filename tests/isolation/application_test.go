@@ -209,8 +209,8 @@ func TestIsolation_AWorkerBesideACancel(t *testing.T) {
 	})
 }
 
-// A receipt and the write of the worker meet. The first to begin succeeds. The other gets a
-// serialization failure; the worker tries again by itself.
+// A receipt and the write of the worker meet. The worker skips a record that the receipt has
+// locked, and writes it later. A receipt that comes second gets a serialization failure.
 func TestIsolation_AReceiptBesideTheWorkersWrite(t *testing.T) {
 	t.Parallel()
 	eachAppLevel(t, func(r *rig.Rig, level *sql.TxOptions) {
@@ -227,11 +227,12 @@ func TestIsolation_AReceiptBesideTheWorkersWrite(t *testing.T) {
 		require.True(r, found)
 
 		g.Open()
-		rig.WaitsForLock(r, r.DB) // the worker, for the record with the receipt
+		r.Await("the other is written", func() bool { return r.Count("status = 'sent'") == 1 })
 		require.NoError(r, tx.Commit().Error)
 
 		s := rig.Wait(r, "the round", round)
-		require.Equal(r, outbox.Summary{Claimed: 2, Sent: 2, LastError: "40001"}, rig.Counts(s))
+		require.Contains(r, []string{"", "40001"}, s.LastError, "the commit may fall within a write")
+		require.Equal(r, outbox.Summary{Claimed: 2, Sent: 2, LastError: s.LastError}, rig.Counts(s))
 		require.Equal(r, 2, r.Count("status = 'sent' AND attempts = 1"))
 		require.Equal(r, 1, r.Count("report_status = 'delivered'"))
 

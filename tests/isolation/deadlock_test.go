@@ -10,36 +10,19 @@ import (
 	"gorm.io/gorm"
 )
 
-// A worker's write and the app's lock the same records in opposite orders, and the database ends
-// one of them. It is the one that closes the circle, here, since only its session looks for
-// deadlocks in time. The worker's write is tried again, and no message is delivered twice; the app
-// is told.
-func TestIsolation_AWriteThatDeadlocks(t *testing.T) {
+// A worker's write and the app's need the same records in opposite orders. The worker skips the
+// app's record and writes it later, so neither is rolled back.
+func TestIsolation_AWriteDoesNotDeadlock(t *testing.T) {
 	t.Parallel()
-	t.Run("the worker's", func(t *testing.T) {
-		t.Parallel()
-		d := newDeadlock(t, "10ms", "1min")
-		d.appAsks()
-		d.Await("the app waits for the worker", func() bool { return d.waiting("app") })
-		d.workerGoesOn()
+	d := newDeadlock(t)
+	d.appAsks()
+	d.Await("the app waits for the worker", func() bool { return d.waiting("app") })
+	d.workerGoesOn()
 
-		require.NoError(t, rig.Wait(d.Rig, "the app's write", d.answer))
-		require.NoError(t, d.app.Commit().Error)
-		d.requireSent("40P01")
-		require.Equal(t, 2, d.Count("report_status = 'delivered'"))
-	})
-	t.Run("the app's", func(t *testing.T) {
-		t.Parallel()
-		d := newDeadlock(t, "1min", "10ms")
-		d.workerGoesOn()
-		d.Await("the worker waits for the app", func() bool { return d.waiting("worker") })
-		d.appAsks()
-
-		require.Equal(t, "40P01", rig.SQLState(rig.Wait(d.Rig, "the app's write", d.answer)))
-		require.NoError(t, d.app.Rollback().Error)
-		d.requireSent("")
-		require.Zero(t, d.Count("report_status = 'delivered'"))
-	})
+	require.NoError(t, rig.Wait(d.Rig, "the app's write", d.answer))
+	require.NoError(t, d.app.Commit().Error)
+	d.requireSent()
+	require.Equal(t, 2, d.Count("report_status = 'delivered'"))
 }
 
 // deadlock is a worker that has locked the second of three records and will need the third, and an
@@ -54,8 +37,7 @@ type deadlock struct {
 	workerGoesOn func()
 }
 
-// newDeadlock sets for each side how long its session waits before it looks for a deadlock.
-func newDeadlock(t *testing.T, workerLooks, appLooks string) *deadlock {
+func newDeadlock(t *testing.T) *deadlock {
 	r := rig.New(t)
 	r.Exec(stopTrigger)
 	d := &deadlock{
@@ -67,7 +49,7 @@ func newDeadlock(t *testing.T, workerLooks, appLooks string) *deadlock {
 	for _, receipt := range d.receipts {
 		turns[receipt.ID] = make(chan struct{})
 	}
-	worker := r.Open(rig.Setting("deadlock_timeout", workerLooks), rig.Setting("application_name", "worker"))
+	worker := r.Open(rig.Setting("application_name", "worker"))
 	d.round = r.Round(context.Background(), r.Processor(worker, outbox.ProcessorConfig{
 		Transports: rig.Only(
 			func(_ context.Context, d outbox.Delivery) (string, error) { <-turns[d.ID]; return "accepted", nil },
@@ -81,7 +63,7 @@ func newDeadlock(t *testing.T, workerLooks, appLooks string) *deadlock {
 			awaitStop(d.Rig)
 		}
 	}
-	d.app = r.Open(rig.Setting("deadlock_timeout", appLooks), rig.Setting("application_name", "app")).Begin()
+	d.app = r.Open(rig.Setting("application_name", "app")).Begin()
 	require.NoError(t, d.app.Error)
 	found, err := outbox.RecordReport(d.app, arrived(d.receipts[2]))
 	require.NoError(t, err)
@@ -101,11 +83,9 @@ func (d *deadlock) appAsks() {
 }
 
 // requireSent requires that everything was delivered once.
-func (d *deadlock) requireSent(lastError string) {
+func (d *deadlock) requireSent() {
 	d.Helper()
-	require.Equal(
-		d, outbox.Summary{Claimed: 3, Sent: 3, LastError: lastError}, rig.Counts(rig.Wait(d.Rig, "the round", d.round)),
-	)
+	require.Equal(d, outbox.Summary{Claimed: 3, Sent: 3}, rig.Counts(rig.Wait(d.Rig, "the round", d.round)))
 	require.Equal(d, 3, d.Count("status = 'sent' AND attempts = 1"))
 	require.Empty(d, d.attempts)
 }

@@ -93,14 +93,21 @@ func TestIsolation_PurgeReturnsToALockedRecord(t *testing.T) {
 func TestIsolation_AWriteThatMeetsAnotherClaim(t *testing.T) {
 	t.Parallel()
 	eachWorkerLevel(t, func(r *rig.Rig, level rig.Option) {
+		db := r.Open(level)
+		pool, err := db.DB()
+		require.NoError(r, err)
+		pool.SetMaxOpenConns(1)
+		r.Enqueue(1, outbox.Message{})
+		first := r.Processor(db, outbox.ProcessorConfig{Transports: rig.Only(rig.Accept)})
+		require.Equal(r, 1, first.ProcessOnce(context.Background()).Sent) // prepares the statement
+		r.Exec("DELETE FROM outbox")
 		r.Enqueue(1, outbox.Message{})
 		g := rig.NewGate(r, rig.Accept)
-		round := r.Round(
-			context.Background(),
-			r.Processor(r.Open(level), outbox.ProcessorConfig{Transports: map[string]outbox.Transport{rig.Orders: g}}),
-		)
+		round := r.Round(context.Background(), r.Processor(db, outbox.ProcessorConfig{Transports: rig.Only(g.Send)}))
 		rig.Wait(r, "a delivery", g.Entered)
 		other := r.DB.Begin()
+		// The write skips a locked record, but waits for a locked table with its snapshot taken.
+		require.NoError(r, other.Exec("LOCK TABLE outbox IN EXCLUSIVE MODE").Error)
 		require.NoError(
 			r, other.Exec(`UPDATE outbox SET lease_token = 'another', lease_owner = 'another', attempts = 2`).Error,
 		)

@@ -54,8 +54,7 @@ func (r *run) checkCopies() {
 	}, patience, poll, "route: every regular message has a copy that arrives")
 }
 
-// replaceUpdates enqueues an update for each wave, and replaces it by one that would be due an hour
-// later. Only the second may arrive, at the time of the first.
+// replaceUpdates enqueues an update for each wave, and replaces it. Only the second may arrive.
 func (r *run) replaceUpdates() {
 	for wave := range waves {
 		update := outbox.Message{
@@ -63,10 +62,9 @@ func (r *run) replaceUpdates() {
 			ScheduledFor: r.waveTime(wave),
 		}
 		stale := &message{name: fmt.Sprint("stale update ", wave), withdrawn: true, Message: update}
-		update.Replace, update.ScheduledFor = true, update.ScheduledFor.Add(time.Hour)
+		update.Replace = true
 		latest := &message{name: fmt.Sprint("update ", wave), Message: update}
 		r.enqueue(stale, latest)
-		r.locked(func() { latest.due = stale.due })
 	}
 }
 

@@ -99,9 +99,9 @@ func TestAClaimUnderAnOldSnapshotStartsWhereTheLastOneEnded(t *testing.T) {
 	var fromTheStart, fromTheCursor []statement
 	for _, s := range statements.Take() {
 		switch {
-		case strings.Contains(s.SQL, "SKIP LOCKED") && slices.ContainsFunc(s.Args, isCursor):
+		case strings.Contains(s.SQL, "FOR UPDATE SKIP LOCKED") && slices.ContainsFunc(s.Args, isCursor):
 			fromTheCursor = append(fromTheCursor, statement{s.SQL, s.Args[1:]})
-		case strings.Contains(s.SQL, "SKIP LOCKED"):
+		case strings.Contains(s.SQL, "FOR UPDATE SKIP LOCKED"):
 			fromTheStart = append(fromTheStart, statement{s.SQL, s.Args[1:]})
 		}
 	}
@@ -138,7 +138,7 @@ func workerStatements(r *rig.Rig) (claim, record statement) {
 	for _, s := range statements.Take() {
 		args := s.Args[min(1, len(s.Args)):] // the first is database/sql's word to the driver about formats
 		switch {
-		case strings.Contains(s.SQL, "SKIP LOCKED"):
+		case strings.Contains(s.SQL, "FOR UPDATE SKIP LOCKED"):
 			claim = statement{s.SQL, args}
 		case strings.Contains(s.SQL, "UPDATE") && strings.Contains(s.SQL, "sent_at"):
 			record = statement{s.SQL, args}
