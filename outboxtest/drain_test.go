@@ -1,12 +1,15 @@
 package outboxtest_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -22,4 +25,49 @@ func TestElapseKeepsTheFormatOfTimesOnSQLite(t *testing.T) {
 	var due string
 	require.NoError(t, db.Raw("SELECT CAST(due_at AS text) FROM outbox").Scan(&due).Error)
 	require.Equal(t, "2100-01-01 00:00:00.640+00:00", due)
+}
+
+// processorConfig is an application's. It skips offers, and falls back to SMS at its second call.
+func processorConfig(mailer, sms outbox.Transport) outbox.ProcessorConfig {
+	calls := 0
+	return outbox.ProcessorConfig{Topics: map[string]outbox.TopicConfig{
+		"sms": {Transport: sms},
+		"email": {
+			Transport: mailer,
+			Before: func(_ context.Context, d outbox.Delivery) outbox.Decision {
+				if d.Type == "offer" {
+					return outbox.Decision{Drop: true}
+				}
+				return outbox.Decision{}
+			},
+			DeadLetter: func(tx *gorm.DB, r outbox.Record) error {
+				if calls++; calls == 1 {
+					return errors.New("not yet")
+				}
+				_, err := outbox.Enqueue(tx, outbox.Message{Topic: "sms", Type: r.Type})
+				return err
+			},
+		},
+	}}
+}
+
+func TestDrainWithRunsTheFunctionsOfTheConfiguration(t *testing.T) {
+	db := sqlitetest.Open(t)
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.EnqueueAll(tx, []outbox.Message{
+			{Topic: "email", Type: "offer"}, {Topic: "email", Type: "code"},
+		})
+		return err
+	}))
+	mailer, sms := outboxtest.NewRecorder(), outboxtest.NewRecorder()
+	mailer.For(outboxtest.OfType("code"), outboxtest.Refuse(policy.CategoryRejected, "no"))
+	cfg := processorConfig(mailer, sms)
+
+	summary := outboxtest.DrainWith(t, db, cfg)
+	require.Equal(t, 1, summary.Suppressed)
+	require.Equal(t, 1, summary.DeadLetterErrors)
+
+	outboxtest.Elapse(t, db, time.Hour)
+	require.Equal(t, 1, outboxtest.DrainWith(t, db, cfg).Sent)
+	require.Equal(t, "code", sms.Deliveries()[0].Type)
 }
