@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -33,19 +32,4 @@ func newProcessor(db *gorm.DB, from string, sender email.Sender) (*outbox.Proces
 		Retention:   outbox.Retention{Sent: 30 * 24 * time.Hour, Dead: 90 * 24 * time.Hour},
 		StopTimeout: 7 * time.Second, // Docker kills after 10 seconds
 	})
-}
-
-func startProcessor(processor *outbox.Processor) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := processor.Run(ctx); err != nil {
-			slog.Error("cannot deliver emails", "error", err)
-		}
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
 }

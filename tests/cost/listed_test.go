@@ -29,6 +29,7 @@ var exempt = map[string]string{
 	"VitessShards":                "reads no table",
 	"pgwake.New":                  "reads no table",
 	"pgwake.Listener.Listen":      "reads no table",
+	"Processor.Start":             "calls Processor.Run",
 	"Fleet.Run":                   "calls Processor.Run",
 	"dashboard.Fleet.Run":         "calls dashboard.Handler.Run",
 	"dashboard.Handler.ServeHTTP": "has an entry for each route",
