@@ -67,7 +67,7 @@ func (s *shop) mail(n int, m outbox.Message) {
 // takeoverBlock returns the guide's code for a takeover in a language.
 func takeoverBlock(t *testing.T, language string) string {
 	block := regexp.MustCompile("(?s)## Emails that wait during a takeover\n.*?```" + language + "\n(.*?)```")
-	found := block.FindStringSubmatch(read(t, guideFile))
+	found := block.FindStringSubmatch(read(t, "../../docs/email-fallback.md"))
 	require.NotNil(t, found, language)
 	return found[1]
 }

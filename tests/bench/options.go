@@ -59,7 +59,7 @@ func parseOptions(args []string, complain io.Writer) (options, error) {
 	flags.StringVar(&o.before, "before", "", "`program`: an earlier build of this one, to compare with")
 	flags.BoolVar(
 		&o.quick, "quick", false,
-		"measure only the tables of docs/performance.md; other flags take precedence",
+		"measure only the tables of RESULTS.md; other flags take precedence",
 	)
 	if err := flags.Parse(args); err != nil {
 		return o, err

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestARunWritesTheTablesOfThePerformancePage(t *testing.T) {
-	published, err := os.ReadFile("../../docs/performance.md")
+func TestARunWritesTheTablesOfTheResults(t *testing.T) {
+	published, err := os.ReadFile("RESULTS.md")
 	require.NoError(t, err)
-	file := filepath.Join(t.TempDir(), "performance.md")
+	file := filepath.Join(t.TempDir(), "RESULTS.md")
 	require.NoError(t, os.WriteFile(file, published, 0o600))
 	read := func() string {
 		page, err := os.ReadFile(file)

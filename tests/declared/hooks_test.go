@@ -157,7 +157,7 @@ type quote struct {
 	Article       article
 }
 
-// This is the table of hooks in docs/enqueueing.md.
+// This is the table of hooks in docs/model-messages.md.
 func TestHooksFollowCallsAndNotRows(t *testing.T) {
 	eachArticle(t, func(t *testing.T, db *gorm.DB) {
 		require.NoError(t, db.AutoMigrate(&quote{}))

@@ -11,7 +11,7 @@ import (
 // scripts/newest.sh takes the names of its tests from the design, and would not miss one that has
 // been renamed or moved.
 func TestTheDesignListsEachCallbackAndTestsThatRunWeekly(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "../../docs/design.md"), "\n## Inside GORM and Go\n")
+	_, section, _ := strings.Cut(read(t, "../../DESIGN.md"), "\n## Inside GORM and Go\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	known, script := testsBelow(t, "../.."), strings.Fields(read(t, "../../scripts/newest.sh"))
 	guards := namedTest.FindAllStringSubmatch(section, -1)

@@ -50,15 +50,16 @@ func sendEmail(ctx context.Context, d outbox.Delivery) (string, error) {
 	return mailer.Send(ctx, d.Recipient, confirmation.OrderID, d.ProviderKey)
 }
 
-func deliver(ctx context.Context, db *gorm.DB) error {
+func startDelivery(ctx context.Context, db *gorm.DB) (stop func(), err error) {
 	processor, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-		Transports: map[string]outbox.Transport{"email": outbox.TransportFunc(sendEmail)},
-		Retention:  outbox.Retention{Sent: 30 * 24 * time.Hour},
+		Transports:  map[string]outbox.Transport{"email": outbox.TransportFunc(sendEmail)},
+		Retention:   outbox.Retention{Sent: 30 * 24 * time.Hour},
+		StopTimeout: 7 * time.Second, // Docker kills a process 10 seconds after SIGTERM
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return processor.Run(ctx)
+	return processor.Start(ctx), nil
 }
 
 // mailer stands in for the client of an email provider.
@@ -82,12 +83,10 @@ func TestGettingStarted(t *testing.T) {
 	require.NoError(t, placeOrder(t.Context(), db, &Order{ID: 7, Email: "ana@example.com"}))
 
 	deliverUntil := func(what string, holds func() bool) {
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error, 1)
-		go func() { done <- deliver(ctx, db) }()
+		stop, err := startDelivery(t.Context(), db)
+		require.NoError(t, err)
+		defer stop()
 		rig.Await(t, what, holds)
-		cancel()
-		require.NoError(t, <-done)
 	}
 	deliverUntil("the message is sent", func() bool { return rig.Records(t, db)[0].Status == outbox.StatusSent })
 	require.Equal(t, "ana@example.com/7", *rig.Records(t, db)[0].ExternalID)

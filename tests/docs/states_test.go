@@ -26,7 +26,7 @@ func TestStates(t *testing.T) {
 	observed := transitions(t)
 
 	var table []string
-	for _, row := range transitionRow.FindAllStringSubmatch(read(t, "../../docs/design.md"), -1) {
+	for _, row := range transitionRow.FindAllStringSubmatch(read(t, "../../DESIGN.md"), -1) {
 		for from := range strings.SplitSeq(strings.ReplaceAll(row[1], "`", ""), ", ") {
 			table = append(table, from+" "+row[2])
 		}

@@ -19,7 +19,7 @@ var everyOption = outbox.Plugin{
 	Undelivered: map[string]func(*gorm.DB, outbox.Record) error{"whatsapp": sendSMSInstead},
 }
 
-// roles has a handle for each task of docs/security.md. The owner only lets time pass.
+// roles has a handle for each task of docs/roles.md. The owner only lets time pass.
 type roles struct{ owner, app, worker, hooks, operator, support *gorm.DB }
 
 func (r roles) useEveryFeature(t *testing.T) {

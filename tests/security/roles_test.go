@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"regexp"
 	"testing"
 	"time"
@@ -18,13 +19,23 @@ import (
 	"gorm.io/gorm"
 )
 
-// grants returns the SQL of docs/security.md: for the service, for each task, and for features.
+// grants returns the SQL of the guides: for the service, for each task, and for features. It reads
+// every page, because make compat runs it on the guides of the last release.
 func grants(t *testing.T) (service, tasks, features string) {
-	guide, err := os.ReadFile("../../docs/security.md")
+	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
-	require.Len(t, blocks, 3)
-	return blocks[0][1], blocks[1][1], blocks[2][1]
+	var guides []byte
+	for _, page := range pages {
+		text, err := os.ReadFile(page)
+		require.NoError(t, err)
+		guides = append(guides, text...)
+	}
+	block := func(start string) string {
+		found := regexp.MustCompile("```sql\n("+start+"[^`]*)```").FindAllSubmatch(guides, -1)
+		require.Len(t, found, 1, start)
+		return string(found[0][1])
+	}
+	return block("GRANT SELECT"), block("-- Enqueues messages"), block("-- The application enqueues")
 }
 
 // denials fails the test for every statement that lacks a privilege, because a processor only logs

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestTheGuidesPartitionerKeepsKeysInPlace runs the option of docs/kafka.md. The partitions are
+// TestTheGuidesPartitionerKeepsKeysInPlace runs the option of docs/porting-kafka.md. The partitions are
 // those that Sarama 1.62.0 chooses by default, and kafka-go 0.4.51 with Hash.
 func TestTheGuidesPartitionerKeepsKeysInPlace(t *testing.T) {
 	partitioner := kgo.RecordPartitioner(kgo.StickyKeyPartitioner(

@@ -137,7 +137,7 @@ func TestAFailedCommitKeepsNoOrderWithoutItsMessage(t *testing.T) {
 	require.Zero(t, rig.Count(t, s.app, "distributed"))
 }
 
-// removeTrigger has the statements of docs/sharding.md.
+// removeTrigger has the statements of docs/distributed.md.
 func removeTrigger(t *testing.T, db *gorm.DB) {
 	rig.Exec(t, db, "DROP FUNCTION outbox_citus CASCADE")
 	rig.Exec(t, db, "DROP TABLE outbox_citus")
