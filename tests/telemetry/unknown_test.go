@@ -77,3 +77,17 @@ func TestTheBacklogNamesItsDatabase(t *testing.T) {
 		}
 	})
 }
+
+// Without the name, its series would be an outbox of its own, for which OutboxBlind would fire.
+func TestAProcessThatCannotReadTheBacklogStillNamesItsDatabase(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		tel := newTelemetry(t, oteloutbox.Options{})
+		db = rig.OpenGorm(t, db.Dialector, gorm.Config{})
+		require.NoError(t, db.Use(outbox.Plugin{Instrument: tel.Telemetry}))
+		require.NoError(t, tel.Backlog(db))
+		rig.Exec(t, db, "ALTER TABLE outbox RENAME TO unreadable")
+		metrics := tel.collect(t)
+		require.Empty(t, metrics["outbox.messages"])
+		require.NotEmpty(t, metrics["outbox.backlog.up"][0].attrs["db.namespace"])
+	})
+}
