@@ -109,3 +109,14 @@ func TestTheDashboardSaysWhatHasHappened(t *testing.T) {
 		require.Contains(t, visit("/search", url.Values{"text": {"Order 48213"}}), "order:48213:confirmation")
 	})
 }
+
+func TestTheMessagesOfAPastOutageAreCalledLate(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		rig.Enqueue(t, db, slices.Repeat([]outbox.Message{{Topic: "email"}}, 70)...)
+		rig.Drain(t, db, outbox.TransportFunc(rig.Accept))
+		rig.Exec(t, db, `UPDATE outbox SET attempts = 2, history = '[{"category": "network", "code": "503"}]'
+			WHERE id <= 40`)
+		page := admin(t, db)("/failures?last=hour&long=1", nil)
+		require.True(t, strings.Contains(page, "40 of 70 messages were late, and have been sent"), page)
+	})
+}
