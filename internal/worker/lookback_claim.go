@@ -49,14 +49,14 @@ func (c *claimer) claimAlternating(
 	known := c.cursors.get(part.topic)
 	if known.ordered && known.orderedFirst && !began.Before(known.orderedAfter) {
 		ordered := source{topic: part.topic, ordered: true, refill: part.refill}
-		found, _, err = c.claimFrom(ctx, ordered, limit)
+		found, _, err = c.claimWithinLimits(ctx, ordered, limit)
 		if len(found) > 0 || *part.refill > 0 || err != nil {
 			return found, true, err
 		}
 		rested := time.Now().Add(min(orderedWaitFactor*time.Since(began), fullScan))
 		c.cursors.update(part.topic, func(known *cursor) { known.orderedAfter = rested })
 	}
-	return c.claimFrom(ctx, part, limit)
+	return c.claimWithinLimits(ctx, part, limit)
 }
 
 // putPastFirst sets whether the claim loop stops claiming a topic's records without ordering keys,

@@ -66,7 +66,7 @@ func claimOnce(ctx context.Context, l *pipeline, limit int) (claimed int, more b
 	c.exhaustive = true
 	c.submit = func(found []*claim) { claims = append(claims, found...) }
 	l.reserved.Add(int64(limit))
-	claimed, more, err = c.claimReserved(ctx, limit, nil)
+	claimed, more, err = c.fillReservation(ctx, limit, nil)
 	l.submit(claims)
 	return claimed, more, err
 }
