@@ -14,8 +14,9 @@ const exitCodes = `Exit codes:
   2  invalid command line; nothing was done
   3  explain: a record does not exist; cancel, revise, pause, operations --stop: nothing
      was changed; release: the worker is alive
-  4  cancel, redrive, redact, purge: selected messages or their copies remain; stats --check:
-     a topic needs attention; migrate --check: the schema is behind
+  4  cancel, redrive, redact, purge: selected messages or their copies remain, or others
+     mention the recipient; stats --check: a topic needs attention; migrate --check: the
+     schema is behind
 `
 
 // overview returns the output of "outbox help".
