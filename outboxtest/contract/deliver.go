@@ -79,7 +79,7 @@ func checkProviderKeys(t *testing.T, db *gorm.DB) {
 }
 
 // checkStoredProviderKeys delivers messages with NULL in replaces, which may have been attempted
-// with the keys of that release.
+// with the provider keys that this stored form implies.
 func checkStoredProviderKeys(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	long := strings.Repeat("k", 200)

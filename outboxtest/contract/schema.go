@@ -233,11 +233,11 @@ func execScript(t *testing.T, db *gorm.DB, script string) {
 	}
 }
 
-// laterColumns are the columns that a table of an earlier version does not have.
+// laterColumns are columns that an existing table may lack.
 var laterColumns = regexp.MustCompile(`\n  \S(last_error_text|history)\S .*`)
 
-// checkMigrateUpgrades verifies that a migration adds the missing columns to a table of an earlier
-// version, and that its messages are delivered.
+// checkMigrateUpgrades verifies that a migration adds the missing columns to an existing table, and
+// that its messages are delivered.
 func checkMigrateUpgrades(t *testing.T, db *gorm.DB) {
 	script, err := outbox.MigrationSQL(db.Dialector.Name(), outbox.Plugin{})
 	require.NoError(t, err)
