@@ -81,10 +81,10 @@ func checkOnceDied(t *testing.T, db *gorm.DB) {
 		require.Equal(t, "lease_expired", text(r.LastErrorCode))
 	}
 	// An operator decides to send the messages again.
+	change(t, db, values{"expires_at": nil})
 	n, err := outbox.Redrive(db, outbox.RedriveOptions{Filter: outbox.Filter{Category: "outcome_unknown", Many: true}})
 	require.NoError(t, err)
 	require.EqualValues(t, 2, n)
-	change(t, db, values{"expires_at": nil})
 	requireSummary(t, outbox.Summary{Claimed: 2, Sent: 2}, once(t, db, configureOnce(rec)))
 }
 

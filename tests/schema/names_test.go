@@ -64,7 +64,7 @@ func TestOutboxesInOneDatabaseKeepApart(t *testing.T) {
 		case "app.outbox":
 			schema, table = "app", "outbox"
 		}
-		require.EqualValues(t, 9,
+		require.EqualValues(t, 10,
 			rig.Scalar[int](t, db,
 				`SELECT count(*) FROM pg_index WHERE indrelid = format('%I.%I', ?::text, ?::text)::regclass`,
 				schema, table), "indexes of %s", p.Table)
@@ -95,6 +95,6 @@ func TestOutboxesInOneSQLiteFileKeepApart(t *testing.T) {
 		rig.AfterLife(t, db, p)
 	}
 	require.EqualValues(
-		t, 24, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
+		t, 27, rig.Scalar[int](t, db, "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"),
 	)
 }
