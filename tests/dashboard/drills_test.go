@@ -145,6 +145,8 @@ func drillDisk(r *rig.Rig, page *browser.Page, home string) {
 	cutoff := time.Now().Add(-30*24*time.Hour - time.Minute)
 	old := r.Count("coalesce(sent_at, dead_at) < now() - interval '30 days'")
 	require.Greater(page, old, 100_000)
+	const unhandled = "status IN ('failed', 'rejected')"
+	dead := r.Count(unhandled)
 	page.Visit(home)
 	require.Contains(page, page.Text(".attention"), "Over 10,000 messages finished more than 30 days ago")
 	page.Click("purge")
@@ -156,8 +158,9 @@ func drillDisk(r *rig.Rig, page *browser.Page, home string) {
 	page.Click("Purge")
 	rig.AwaitZero(r, "the purge", func() int {
 		rig.Pass(200 * time.Millisecond) // each count reads the table, and competes with the purge
-		return r.Count("coalesce(sent_at, dead_at) < ?", cutoff)
+		return r.Count("coalesce(sent_at, dead_at) < ? AND NOT "+unhandled, cutoff)
 	})
+	require.Equal(page, dead, r.Count(unhandled), "the user did not choose these")
 	require.Greater(page, r.Count("true"), 100_000, "younger ones stay")
 }
 
