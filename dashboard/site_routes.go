@@ -16,7 +16,9 @@ func (h *Handler) routes() map[string]methods {
 		"/failures":              {get: h.page(h.failuresPage)},
 		"/lanes":                 {get: h.general(h.lanesPage)},
 		"/pause":                 {get: h.render(pause), post: h.changeOn(pause, Pause, h.pause)},
-		"/resume":                {get: h.render(resume), post: h.changeOn(resume, Pause, h.resume)},
+		"/resume": {
+			get: h.render(resume), post: h.changeOn(resume, Pause, h.resume),
+		},
 		"/rate": {
 			get: h.render(h.ratePage), post: h.changeOn(h.ratePage, Pause, h.setRate),
 		},
