@@ -130,8 +130,12 @@ func put(tx *gorm.DB, f chaos.Fact) (outbox.Receipt, error) {
 	if err := tx.Exec(statement, f.ID, f.Key).Error; err != nil {
 		return outbox.Receipt{}, err
 	}
-	return outbox.Enqueue(tx, outbox.Message{
+	receipt, err := outbox.Enqueue(tx, outbox.Message{
 		Topic: f.Topic, IdempotencyKey: f.Key, OrderingKey: f.Order, MaxAttempts: f.MaxAttempts,
 		Payload: chaos.Content{Fact: f.ID, Plan: f.Plan, Bulk: strings.Repeat("x", f.Bulk)},
 	})
+	if errors.Is(err, outbox.ErrKeyInUse) { // the topics race for keys too, and the transaction goes on
+		return receipt, nil
+	}
+	return receipt, err
 }
