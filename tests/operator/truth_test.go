@@ -85,6 +85,8 @@ func TestTheCommandNamesWhatARedriveDoesNotSend(t *testing.T) {
 func TestTheDashboardSaysWhatHasHappened(t *testing.T) {
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		failCodes(t, db)
+		rig.Exec(t, db, "INSERT INTO outbox_minutes (minute, topic, sent, failed) VALUES (?, 'email', 0, 8)",
+			time.Now().Unix()/60)
 		visit := admin(t, db)
 		require.Contains(t, visit("/", nil), "6 messages failed for good in the last hour; most common cause: network / 503")
 		require.Contains(t, visit("/redrive?id=7", nil), "Retry now…")
