@@ -20,6 +20,10 @@ import (
 // claimBuffers is how many buffers the locking SELECT of a claim of 100 may read.
 const claimBuffers = 600
 
+// recordBuffers is the same for a write of 100 outcomes, which looks up each record twice: to lock
+// it unless Cancel has done so, and to update it.
+const recordBuffers = 900
+
 // A claim and a write of outcomes cost the same however many records are due, scheduled or sent.
 func TestTheStatementsOfAWorkerDoNotGrowWithTheTable(t *testing.T) {
 	rig.Long(t, "a large table")
@@ -46,7 +50,7 @@ func TestTheStatementsOfAWorkerDoNotGrowWithTheTable(t *testing.T) {
 
 			recording := record.explain(r, planMode)
 			require.Nil(t, recording.find("Seq Scan"), "the recording goes by the primary key")
-			require.Less(t, recording.Hit+recording.Read, claimBuffers)
+			require.Less(t, recording.Hit+recording.Read, recordBuffers)
 		}
 	}
 }
