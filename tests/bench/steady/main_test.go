@@ -10,7 +10,7 @@ import (
 // TestMeasure turns over a tiny table. Its numbers say nothing.
 func TestMeasure(t *testing.T) {
 	for _, name := range []string{"postgres", "mariadb"} {
-		require.NoError(t, measure(t.Context(), name, false, 200*time.Millisecond, 100), name)
+		require.NoError(t, measure(t.Context(), name, false, time.Second, 100), name)
 	}
 }
 
