@@ -26,6 +26,10 @@ func TestEachOutcomeOfABatchHasItsOwnFence(t *testing.T) {
 			})
 			require.NoError(t, err)
 			outcomes, valid, leased := randomLeases(t, db, random, externals)
+			if round&8 > 0 { // after a poll, PostgreSQL first tries the statement for untouched records
+				_, _, err = s.On(db).TopicsWithWork(t.Context(), nil)
+				require.NoError(t, err)
+			}
 
 			written, err := s.On(db).Record(t.Context(), outcomes, skipLocked)
 			require.NoError(t, err)

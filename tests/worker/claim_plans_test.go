@@ -20,9 +20,8 @@ import (
 // claimBuffers is how many buffers the locking SELECT of a claim of 100 may read.
 const claimBuffers = 600
 
-// recordBuffers is the same for a write of 100 outcomes, which looks up each record twice: to lock
-// it unless Cancel has done so, and to update it.
-const recordBuffers = 900
+// recordBuffers is the same for a write of 100 outcomes.
+const recordBuffers = 600
 
 // A claim and a write of outcomes cost the same however many records are due, scheduled or sent.
 func TestTheStatementsOfAWorkerDoNotGrowWithTheTable(t *testing.T) {
