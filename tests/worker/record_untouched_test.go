@@ -190,6 +190,22 @@ func TestAWriteLeavesTheLockTimeoutOfItsSessionAlone(t *testing.T) {
 	write(rig.Begin(t, db))
 }
 
+// A view has neither system columns nor indexes.
+func TestAProcessorWorksThroughAView(t *testing.T) {
+	t.Parallel()
+	for _, plugin := range []outbox.Plugin{{}, {Fair: true}, {DeleteSent: true}} {
+		r, trace := rig.NewOn(t, rig.Cluster(t), plugin), &recordTrace{}
+		r.Exec("CREATE SCHEMA v2; CREATE VIEW v2.outbox AS SELECT * FROM public.outbox")
+		db := r.Open(trace.install, rig.Setting("search_path", "v2, public"))
+		rig.Enqueue(t, db, outbox.Message{Topic: rig.Orders},
+			outbox.Message{Topic: rig.Orders, OrderingKey: "invoice:1"})
+		s := r.Processor(db, outbox.ProcessorConfig{}).ProcessAll(t.Context())
+		require.Equal(t, outbox.Summary{Claimed: 2, Sent: 2}, rig.Counts(s))
+		require.Positive(t, trace.locking)
+		require.Empty(t, trace.states)
+	}
+}
+
 // The server refuses the first write, and is not asked again.
 func TestOutcomesAreWrittenWithFewPrivileges(t *testing.T) {
 	for role, revoke := range map[string]string{
