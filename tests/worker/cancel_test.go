@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -169,4 +171,52 @@ func TestCancelIsFinalInARace(t *testing.T) {
 			require.Nil(t, record.ExpiresAt)
 		}
 	})
+}
+
+// Unfinished and dead records have different indexes. The record moves from one to the other before
+// each statement of Cancel in turn, until Cancel has locked it.
+func TestCancelFindsAMessageThatDiesOrIsRedrivenMeanwhile(t *testing.T) {
+	t.Parallel()
+	r := rig.New(t)
+	var before func(statement string)
+	app := r.Open(func(c *pgx.ConnConfig) {
+		c.Tracer = rig.BeforeStatement(func(statement string) {
+			if before != nil {
+				before(statement)
+			}
+		})
+	})
+	die := func(int64) {
+		rejecting := func(context.Context, outbox.Delivery) (string, error) {
+			return "", &policy.Failure{Category: policy.CategoryRejected}
+		}
+		r.Processor(r.DB, outbox.ProcessorConfig{Transports: rig.Only(rejecting)}).ProcessAll(t.Context())
+	}
+	redrive := func(id int64) {
+		_, err := outbox.Redrive(r.DB, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{id}}})
+		require.NoError(t, err)
+	}
+	for _, steps := range [][2]func(int64){{func(int64) {}, die}, {die, redrive}} {
+		for statement := range 6 {
+			for i := range 2 {
+				receipt := r.Enqueue(1, outbox.Message{OrderingKey: "invoice:1"})[0]
+				steps[0](receipt.ID)
+				left := statement
+				before = func(text string) {
+					if left--; left == -1 {
+						steps[1](receipt.ID)
+					}
+					if strings.Contains(text, "FOR UPDATE") {
+						before = nil
+					}
+				}
+				f := []outbox.Filter{{Topic: rig.Orders, OrderingKey: "invoice:1"}, {MessageID: receipt.MessageID}}[i]
+				tx := rig.Begin(t, app)
+				n, err := outbox.Cancel(tx, f)
+				require.NoError(t, errors.Join(err, tx.Commit().Error))
+				require.EqualValues(t, 1, n, "%+v, before statement %d", f, statement)
+				require.Zero(t, r.Count("status <> 'cancelled'"))
+			}
+		}
+	}
 }
