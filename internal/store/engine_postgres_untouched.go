@@ -12,6 +12,22 @@ import (
 // writes the records that no other transaction has touched, which are nearly always all of them,
 // and uses that subquery only for the rest.
 
+// postgresNoHooks is true of a row of pg_class if a write to its table runs none of the
+// application's code. A trigger would run under the timeout below, and might swallow it. A rule
+// could run twice. Foreign keys count as triggers.
+const postgresNoHooks = `NOT (relhastriggers OR relhasrules OR relhassubclass)`
+
+// plainTable is a query that returns plainRow if the table t and the role's privileges suit the
+// statements of this file. It is part of selectCatalogue, which runs when a processor is created.
+// It rules out views and partitioned tables too, and Citus puts triggers on the tables it manages.
+const (
+	plainRow   = "plain"
+	plainTable = `
+SELECT '` + plainRow + `' FROM pg_class WHERE oid = (SELECT oid FROM t) AND relkind = 'r'
+	AND ` + postgresNoHooks + ` AND has_table_privilege(oid, 'SELECT')
+	AND has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE')`
+)
+
 // postgresUntouched is true if nobody has locked or changed this version of the record r. A lock is
 // stored in the system column xmax. A claim leaves its own there, which ended with its commit.
 //
@@ -19,8 +35,13 @@ import (
 // ends the wait, and the statement with it. That transaction can only begin to wait for this one
 // afterwards, so the timeout comes long before its check for a deadlock, which by default takes a
 // second. A much shorter timeout would also end the ordinary waits for the table's file to grow.
+//
+// It is false for all records if the table has been given a trigger in the meantime, or if the
+// worker runs inside the transaction of its claim, where the timeout would outlast the statement.
 const postgresUntouched = `(r.xmax = r.xmin OR r.xmax = '0')
-	AND (SELECT set_config('lock_timeout', '100ms', true)) IS NOT NULL`
+	AND (SELECT set_config('lock_timeout', '100ms', true) FROM pg_class
+		WHERE oid = CAST('{table}' AS regclass) AND ` + postgresNoHooks + `
+			AND pg_current_xact_id_if_assigned() IS NULL) IS NOT NULL`
 
 // recordUntouchedSent is like recordSent, but skips the records that somebody has touched.
 var recordUntouchedSent = define[sentParams]("recordUntouchedSent", texts{
@@ -40,13 +61,7 @@ WHERE ` + postgresFence + `
 RETURNING id`,
 })
 
-// mayWriteUntouched reports whether these statements suit the table and the handle. A view has no
-// system columns, and Citus does not pass settings on; neither has a file on this server. In a
-// transaction, the timeout would outlast the statement, and an error would abort everything.
-func (s *Store) mayWriteUntouched(db *gorm.DB) bool {
-	return s.hasFile.Load() && !s.refusesUntouched.Load() &&
-		!dbconn.InTransaction(db.Statement.ConnPool)
-}
+const notSupported = "0A" // the class of SQLSTATEs for a feature that is not supported
 
 // writeUntouched writes the sorted outcomes whose records are untouched. It returns their IDs, and
 // the other outcomes. If the statement has timed out or is refused, those are all of them.
@@ -56,8 +71,8 @@ func (s *Store) writeUntouched(
 	st := when(how.delete, deleteUntouchedSent, recordUntouchedSent)
 	written, err = st.bind(s, sentParamsOf(how, sent)).ids(db)
 	switch {
-	case dbconn.RefusesSchema(err): // for example, the role may read only named columns
-		s.refusesUntouched.Store(true)
+	case dbconn.RefusesSchema(err) || dbconn.SQLClass(err) == notSupported:
+		s.plain.Store(false) // the table or the role has changed
 		return nil, sent, nil
 	case dbconn.SQLState(err) == lockTimeout:
 		return nil, sent, nil

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -57,8 +58,8 @@ func claimThree(r *rig.Rig, db *gorm.DB) (q *store.Queue, ids []int64, sent []st
 	require.NoError(r, err)
 	q = s.On(db)
 	r.Enqueue(3, outbox.Message{})
-	_, _, err = q.TopicsWithWork(r.Context(), []string{rig.Orders})
-	require.NoError(r, err)
+	lacking, _ := s.LacksIndex(db) // as NewProcessor does
+	require.Empty(r, lacking)
 	claims, err := q.Claim(r.Context(), store.ClaimRequest{Topic: rig.Orders, Limit: 3, Lease: time.Hour})
 	require.NoError(r, err)
 	require.Len(r, claims, 3)
@@ -206,11 +207,12 @@ func TestAProcessorWorksThroughAView(t *testing.T) {
 	}
 }
 
-// The server refuses the first write, and is not asked again.
+// If the privilege is revoked under a running processor, the server refuses one write.
 func TestOutcomesAreWrittenWithFewPrivileges(t *testing.T) {
 	for role, revoke := range map[string]string{
 		"reads_named_columns": "REVOKE SELECT ON outbox FROM reads_named_columns",
 		"changes_no_settings": "REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC",
+		"reads_no_catalog":    "REVOKE SELECT ON pg_class FROM PUBLIC",
 	} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
@@ -218,17 +220,57 @@ func TestOutcomesAreWrittenWithFewPrivileges(t *testing.T) {
 			r.Exec("CREATE ROLE " + role + " LOGIN")
 			t.Cleanup(func() { r.Exec("DROP OWNED BY " + role); r.Exec("DROP ROLE " + role) })
 			r.Exec("GRANT ALL ON ALL TABLES IN SCHEMA public TO " + role)
+			start := func() *outbox.Processor {
+				db := r.Open(trace.install, func(c *pgx.ConnConfig) { c.User = role })
+				defer func() { trace.states = nil }() // the checks at the start may be refused
+				return r.Processor(db, outbox.ProcessorConfig{})
+			}
+			running := start()
 			r.Exec(revoke)
 			columns := rig.Scalar[string](t, r.DB, `SELECT string_agg(quote_ident(column_name), ', ')
 				FROM information_schema.columns WHERE table_name = 'outbox'`)
 			r.Exec("GRANT SELECT (" + columns + ") ON outbox TO " + role)
-			p := r.Processor(r.Open(trace.install, func(c *pgx.ConnConfig) { c.User = role }),
-				outbox.ProcessorConfig{})
-			for range 2 {
+			deliver := func(p *outbox.Processor) {
 				r.Enqueue(3, outbox.Message{})
 				require.Equal(t, outbox.Summary{Claimed: 3, Sent: 3}, rig.Counts(p.ProcessAll(t.Context())))
 			}
+			deliver(running)
+			deliver(running)
 			require.Equal(t, []string{"42501"}, trace.states)
+			deliver(start())
+			require.Empty(t, trace.states)
+		})
+	}
+}
+
+// Each hook logs the timeout under which it runs. It may be added before or after the processor.
+func TestTheApplicationsHooksRunOnceAndWithoutATimeout(t *testing.T) {
+	const note = `INSERT INTO log VALUES (NEW.id, current_setting('lock_timeout'))`
+	const trigger = `CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$
+		BEGIN ` + note + `; RETURN NEW; END $$;
+		CREATE TRIGGER note AFTER UPDATE ON %s FOR EACH ROW WHEN (NEW.status = 'sent') EXECUTE FUNCTION note()`
+	for name, hook := range map[string]string{
+		"a trigger": fmt.Sprintf(trigger, "outbox"),
+		"a rule":    `CREATE RULE note AS ON UPDATE TO outbox WHERE NEW.status = 'sent' DO ALSO ` + note,
+		"a trigger of a child": `CREATE TABLE child () INHERITS (outbox);
+			WITH moved AS (DELETE FROM ONLY outbox RETURNING *) INSERT INTO child SELECT * FROM moved;` +
+			fmt.Sprintf(trigger, "child"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for _, first := range []bool{true, false} {
+				r := rig.New(t)
+				r.Enqueue(3, outbox.Message{})
+				db := r.Open(rig.Setting("lock_timeout", "7s"))
+				p := r.Processor(db, outbox.ProcessorConfig{})
+				r.Exec("CREATE TABLE log (id bigint, timeout text)")
+				r.Exec(hook)
+				if first {
+					p = r.Processor(db, outbox.ProcessorConfig{})
+				}
+				require.Equal(t, outbox.Summary{Claimed: 3, Sent: 3}, rig.Counts(p.ProcessAll(t.Context())))
+				require.Equal(t, "7s 7s 7s", rig.Scalar[string](t, r.DB, "SELECT string_agg(timeout, ' ') FROM log"))
+			}
 		})
 	}
 }
