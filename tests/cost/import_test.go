@@ -90,9 +90,11 @@ func TestCancelByOrderingKeyDoesNotScanTheDead(t *testing.T) {
 					{OrderingKey: "order:1"}, {OrderingKey: "order:2", Topic: email},
 					{OrderingKey: "order:3", Topic: email, TenantID: "acme"}, {OrderingKey: "order:4", Limit: 5},
 				} {
+					// The baseline comes first, because MySQL's plans can improve after the second call.
+					onlyPending := f
+					onlyPending.Statuses = []outbox.Status{outbox.StatusPending}
+					pending := d.rowsOfCancel(t, db, onlyPending, 0)
 					all := d.rowsOfCancel(t, db, f, 1)
-					f.Statuses = []outbox.Status{outbox.StatusPending}
-					pending := d.rowsOfCancel(t, db, f, 0)
 					t.Logf("%s, stale %t: %d rows, and %d without the dead", f.OrderingKey, stale, all, pending)
 					require.Less(t, all, pending+20)
 				}

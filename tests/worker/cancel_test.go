@@ -196,9 +196,17 @@ func TestCancelFindsAMessageThatDiesOrIsRedrivenMeanwhile(t *testing.T) {
 		_, err := outbox.Redrive(r.DB, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{id}}})
 		require.NoError(t, err)
 	}
+	cancels := []func(outbox.Filter) (int64, error){
+		func(f outbox.Filter) (int64, error) {
+			tx := rig.Begin(t, app)
+			n, err := outbox.Cancel(tx, f)
+			return n, errors.Join(err, tx.Commit().Error)
+		},
+		func(f outbox.Filter) (int64, error) { return outbox.CancelAll(app, outbox.CancelOptions{Filter: f}) },
+	}
 	for _, steps := range [][2]func(int64){{func(int64) {}, die}, {die, redrive}} {
 		for statement := range 6 {
-			for i := range 2 {
+			for i := range 4 {
 				receipt := r.Enqueue(1, outbox.Message{OrderingKey: "invoice:1"})[0]
 				steps[0](receipt.ID)
 				left := statement
@@ -210,11 +218,10 @@ func TestCancelFindsAMessageThatDiesOrIsRedrivenMeanwhile(t *testing.T) {
 						before = nil
 					}
 				}
-				f := []outbox.Filter{{Topic: rig.Orders, OrderingKey: "invoice:1"}, {MessageID: receipt.MessageID}}[i]
-				tx := rig.Begin(t, app)
-				n, err := outbox.Cancel(tx, f)
-				require.NoError(t, errors.Join(err, tx.Commit().Error))
-				require.EqualValues(t, 1, n, "%+v, before statement %d", f, statement)
+				f := []outbox.Filter{{Topic: rig.Orders, OrderingKey: "invoice:1"}, {MessageID: receipt.MessageID}}[i%2]
+				n, err := cancels[i/2](f)
+				require.NoError(t, err)
+				require.EqualValues(t, 1, n, "case %d, before statement %d", i, statement)
 				require.Zero(t, r.Count("status <> 'cancelled'"))
 			}
 		}
