@@ -12,21 +12,40 @@ import (
 // writes the records that no other transaction has touched, which are nearly always all of them,
 // and uses that subquery only for the rest.
 
-// postgresNoHooks is true of a row of pg_class if a write to its table runs none of the
-// application's code. A trigger would run under the timeout below, and might swallow it. A rule
-// could run twice. Foreign keys count as triggers.
+// postgresNoHooks is true of a row of pg_class if a write to its table runs no trigger or rule. A
+// trigger would run under the timeout below, and might swallow it. A rule could run twice. Foreign
+// keys count as triggers, and Citus puts triggers on the tables that it manages.
 const postgresNoHooks = `NOT (relhastriggers OR relhasrules OR relhassubclass)`
 
-// plainTable is a query that returns plainRow if the table t and the role's privileges suit the
-// statements of this file. It is part of selectCatalogue, which runs when a processor is created.
-// It rules out views and partitioned tables too, and Citus puts triggers on the tables it manages.
-const (
-	plainRow   = "plain"
-	plainTable = `
-SELECT '` + plainRow + `' FROM pg_class WHERE oid = (SELECT oid FROM t) AND relkind = 'r'
-	AND ` + postgresNoHooks + ` AND has_table_privilege(oid, 'SELECT')
-	AND has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE')`
-)
+// selectPlain returns whether the table and the role's privileges suit the statements of this file.
+var selectPlain = define[none]("selectPlain", texts{
+	postgres: `
+WITH c AS (SELECT oid FROM pg_class
+	WHERE oid = to_regclass('{table}') AND relkind = 'r' AND ` + postgresNoHooks + `)
+SELECT has_table_privilege(oid, 'SELECT')
+	AND has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE') FROM c`,
+})
+
+// isPlain returns the result of selectPlain. The store asks until the database has answered once. A
+// refusal counts as an answer, because the role may not be allowed to read the catalogs. No error
+// may keep an outcome from being written, so the result is then false.
+func (s *Store) isPlain(db *gorm.DB) bool {
+	if known := s.plain.Load(); known != nil {
+		return *known
+	}
+	plain := new(bool)
+	if err := selectPlain.row(s, db, none{}, plain); err != nil && !refused(err) {
+		return false
+	}
+	s.plain.Store(plain)
+	return *plain
+}
+
+// refused reports whether the schema, the role or the server rules out a statement.
+func refused(err error) bool {
+	const notSupported = "0A"
+	return dbconn.RefusesSchema(err) || dbconn.SQLClass(err) == notSupported
+}
 
 // postgresUntouched is true if nobody has locked or changed this version of the record r. A lock is
 // stored in the system column xmax. A claim leaves its own there, which ended with its commit.
@@ -61,18 +80,19 @@ WHERE ` + postgresFence + `
 RETURNING id`,
 })
 
-const notSupported = "0A" // the class of SQLSTATEs for a feature that is not supported
-
 // writeUntouched writes the sorted outcomes whose records are untouched. It returns their IDs, and
-// the other outcomes. If the statement has timed out or is refused, those are all of them.
+// the other outcomes. Those are all of them after a timeout, or if the table is not plain.
 func (s *Store) writeUntouched(
 	db *gorm.DB, how outcomeWrite, sent []*Outcome,
 ) (written []int64, rest []*Outcome, err error) {
+	if !s.isPlain(db) {
+		return nil, sent, nil
+	}
 	st := when(how.delete, deleteUntouchedSent, recordUntouchedSent)
 	written, err = st.bind(s, sentParamsOf(how, sent)).ids(db)
 	switch {
-	case dbconn.RefusesSchema(err) || dbconn.SQLClass(err) == notSupported:
-		s.plain.Store(false) // the table or the role has changed
+	case refused(err):
+		s.plain.Store(new(bool)) // the table or the role has changed
 		return nil, sent, nil
 	case dbconn.SQLState(err) == lockTimeout:
 		return nil, sent, nil

@@ -26,10 +26,6 @@ func TestEachOutcomeOfABatchHasItsOwnFence(t *testing.T) {
 			})
 			require.NoError(t, err)
 			outcomes, valid, leased := randomLeases(t, db, random, externals)
-			if round&8 > 0 { // after this check, PostgreSQL first tries the statement for untouched records
-				lacking, _ := s.LacksIndex(db)
-				require.Empty(t, lacking)
-			}
 
 			written, err := s.On(db).Record(t.Context(), outcomes, skipLocked)
 			require.NoError(t, err)

@@ -58,8 +58,6 @@ func claimThree(r *rig.Rig, db *gorm.DB) (q *store.Queue, ids []int64, sent []st
 	require.NoError(r, err)
 	q = s.On(db)
 	r.Enqueue(3, outbox.Message{})
-	lacking, _ := s.LacksIndex(db) // as NewProcessor does
-	require.Empty(r, lacking)
 	claims, err := q.Claim(r.Context(), store.ClaimRequest{Topic: rig.Orders, Limit: 3, Lease: time.Hour})
 	require.NoError(r, err)
 	require.Len(r, claims, 3)
@@ -225,25 +223,33 @@ func TestOutcomesAreWrittenWithFewPrivileges(t *testing.T) {
 				defer func() { trace.states = nil }() // the checks at the start may be refused
 				return r.Processor(db, outbox.ProcessorConfig{})
 			}
-			running := start()
-			r.Exec(revoke)
-			columns := rig.Scalar[string](t, r.DB, `SELECT string_agg(quote_ident(column_name), ', ')
-				FROM information_schema.columns WHERE table_name = 'outbox'`)
-			r.Exec("GRANT SELECT (" + columns + ") ON outbox TO " + role)
 			deliver := func(p *outbox.Processor) {
 				r.Enqueue(3, outbox.Message{})
 				require.Equal(t, outbox.Summary{Claimed: 3, Sent: 3}, rig.Counts(p.ProcessAll(t.Context())))
 			}
+			running := start()
+			deliver(running)
+			r.Exec(revoke)
+			columns := rig.Scalar[string](t, r.DB, `SELECT string_agg(quote_ident(column_name), ', ')
+				FROM information_schema.columns WHERE table_name = 'outbox'`)
+			r.Exec("GRANT SELECT (" + columns + ") ON outbox TO " + role)
 			deliver(running)
 			deliver(running)
 			require.Equal(t, []string{"42501"}, trace.states)
-			deliver(start())
-			require.Empty(t, trace.states)
+
+			later := start()
+			deliver(later)
+			deliver(later)
+			if role == "reads_no_catalog" {
+				require.Equal(t, []string{"42501"}, trace.states, "the processor asks only once")
+			} else {
+				require.Empty(t, trace.states)
+			}
 		})
 	}
 }
 
-// Each hook logs the timeout under which it runs. It may be added before or after the processor.
+// Each hook logs the timeout under which it runs. It is added before or after the first write.
 func TestTheApplicationsHooksRunOnceAndWithoutATimeout(t *testing.T) {
 	const note = `INSERT INTO log VALUES (NEW.id, current_setting('lock_timeout'))`
 	const trigger = `CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -258,16 +264,16 @@ func TestTheApplicationsHooksRunOnceAndWithoutATimeout(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			for _, first := range []bool{true, false} {
+			for _, running := range []bool{false, true} {
 				r := rig.New(t)
+				p := r.Processor(r.Open(rig.Setting("lock_timeout", "7s")), outbox.ProcessorConfig{})
+				if running {
+					r.Enqueue(1, outbox.Message{})
+					require.Equal(t, 1, p.ProcessAll(t.Context()).Sent)
+				}
 				r.Enqueue(3, outbox.Message{})
-				db := r.Open(rig.Setting("lock_timeout", "7s"))
-				p := r.Processor(db, outbox.ProcessorConfig{})
 				r.Exec("CREATE TABLE log (id bigint, timeout text)")
 				r.Exec(hook)
-				if first {
-					p = r.Processor(db, outbox.ProcessorConfig{})
-				}
 				require.Equal(t, outbox.Summary{Claimed: 3, Sent: 3}, rig.Counts(p.ProcessAll(t.Context())))
 				require.Equal(t, "7s 7s 7s", rig.Scalar[string](t, r.DB, "SELECT string_agg(timeout, ' ') FROM log"))
 			}
