@@ -206,7 +206,7 @@ func TestCancelFindsAMessageThatDiesOrIsRedrivenMeanwhile(t *testing.T) {
 	}
 	for _, steps := range [][2]func(int64){{func(int64) {}, die}, {die, redrive}} {
 		for statement := range 6 {
-			for i := range 4 {
+			for i := range 6 {
 				receipt := r.Enqueue(1, outbox.Message{OrderingKey: "invoice:1"})[0]
 				steps[0](receipt.ID)
 				left := statement
@@ -218,8 +218,10 @@ func TestCancelFindsAMessageThatDiesOrIsRedrivenMeanwhile(t *testing.T) {
 						before = nil
 					}
 				}
-				f := []outbox.Filter{{Topic: rig.Orders, OrderingKey: "invoice:1"}, {MessageID: receipt.MessageID}}[i%2]
-				n, err := cancels[i/2](f)
+				n, err := cancels[i%2]([]outbox.Filter{
+					{Topic: rig.Orders, OrderingKey: "invoice:1"}, {OrderingKey: "invoice:1"},
+					{MessageID: receipt.MessageID},
+				}[i/2])
 				require.NoError(t, err)
 				require.EqualValues(t, 1, n, "case %d, before statement %d", i, statement)
 				require.Zero(t, r.Count("status <> 'cancelled'"))
