@@ -26,19 +26,22 @@ SELECT has_table_privilege(oid, 'SELECT')
 	AND has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE') FROM c`,
 })
 
-// isPlain returns the result of selectPlain. The store asks until the database has answered once. A
-// refusal counts as an answer, because the role may not be allowed to read the catalogs. No error
-// may keep an outcome from being written, so the result is then false.
+// isPlain returns the result of selectPlain. The store asks until the database has answered or
+// refused once. It checks the role's privileges first, because the server would log a refusal. No
+// error may keep an outcome from being written, so the result is then false.
 func (s *Store) isPlain(db *gorm.DB) bool {
 	if known := s.plain.Load(); known != nil {
 		return *known
 	}
-	plain := new(bool)
-	if err := selectPlain.row(s, db, none{}, plain); err != nil && !refused(err) {
-		return false
+	var mayRead, plain bool
+	err := selectMayReadCatalogue.row(s, db, none{}, &mayRead)
+	if mayRead {
+		err = selectPlain.row(s, db, none{}, &plain)
 	}
-	s.plain.Store(plain)
-	return *plain
+	if err == nil || refused(err) {
+		s.plain.Store(&plain)
+	}
+	return plain
 }
 
 // refused reports whether the schema, the role or the server rules out a statement.

@@ -236,15 +236,8 @@ func TestOutcomesAreWrittenWithFewPrivileges(t *testing.T) {
 			deliver(running)
 			deliver(running)
 			require.Equal(t, []string{"42501"}, trace.states)
-
-			later := start()
-			deliver(later)
-			deliver(later)
-			if role == "reads_no_catalog" {
-				require.Equal(t, []string{"42501"}, trace.states, "the processor asks only once")
-			} else {
-				require.Empty(t, trace.states)
-			}
+			deliver(start())
+			require.Empty(t, trace.states)
 		})
 	}
 }
