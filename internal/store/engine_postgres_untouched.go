@@ -23,7 +23,7 @@ var selectPlain = define[none]("selectPlain", texts{
 WITH c AS (SELECT oid FROM pg_class
 	WHERE oid = to_regclass('{table}') AND relkind = 'r' AND ` + postgresNoHooks + `)
 SELECT has_table_privilege(oid, 'SELECT')
-	AND has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE') FROM c`,
+	AND has_function_privilege(CAST('pg_catalog.set_config' AS regproc), 'EXECUTE') FROM c`,
 })
 
 // isPlain returns the result of selectPlain. The store asks until the database has answered or

@@ -88,11 +88,18 @@ func TestIsolation_PurgeReturnsToALockedRecord(t *testing.T) {
 	})
 }
 
-// A worker that has stalled writes while another claim of its record commits. The database refuses
-// the write. The worker tries again, finds its lease gone, and leaves the record alone.
+// A worker that has stalled writes while another claim of its record commits. It finds its lease
+// gone, and leaves the record alone. On a plain table, the first write skips the changed record.
+// With a foreign key, it tries to lock the record, and the database refuses that.
 func TestIsolation_AWriteThatMeetsAnotherClaim(t *testing.T) {
 	t.Parallel()
+	t.Run("plain", func(t *testing.T) { meetAnotherClaim(t, "", "") })
+	t.Run("with a foreign key", func(t *testing.T) { meetAnotherClaim(t, "REFERENCES outbox", "40001") })
+}
+
+func meetAnotherClaim(t *testing.T, constraint, lastError string) {
 	eachWorkerLevel(t, func(r *rig.Rig, level rig.Option) {
+		r.Exec("CREATE TABLE notes (record_id bigint " + constraint + ")")
 		db := r.Open(level)
 		pool, err := db.DB()
 		require.NoError(r, err)
@@ -116,7 +123,7 @@ func TestIsolation_AWriteThatMeetsAnotherClaim(t *testing.T) {
 		require.NoError(r, other.Commit().Error)
 
 		require.Equal(
-			r, outbox.Summary{Claimed: 1, Lost: 1, LastError: "40001"}, rig.Counts(rig.Wait(r, "the round", round)),
+			r, outbox.Summary{Claimed: 1, Lost: 1, LastError: lastError}, rig.Counts(rig.Wait(r, "the round", round)),
 		)
 		require.Equal(
 			r, 1, r.Count("status = 'processing' AND lease_token = 'another' AND attempts = 2 AND external_id IS NULL"),

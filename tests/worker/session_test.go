@@ -211,6 +211,8 @@ var (
 		`|\bpg_(try_)?advisory_(lock|unlock)|\bset_config\s*\(`)
 	set      = regexp.MustCompile(`(?i)^\s*set\s`)
 	setLocal = regexp.MustCompile(`(?i)^\s*set\s+(local|transaction|constraints)\s`)
+	// localConfig is the function's form of SET LOCAL.
+	localConfig = regexp.MustCompile(`\bset_config\('\w+', '\w+', true\)`)
 )
 
 func requireFreeOfSession(t *testing.T, line string) {
@@ -220,7 +222,7 @@ func requireFreeOfSession(t *testing.T, line string) {
 	if found == nil {
 		return
 	}
-	require.NotRegexp(t, sessionState, found[1])
+	require.NotRegexp(t, sessionState, localConfig.ReplaceAllString(found[1], ""))
 	if set.MatchString(found[1]) {
 		require.Regexp(t, setLocal, found[1])
 	}
