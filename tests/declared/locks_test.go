@@ -168,3 +168,12 @@ func TestRowsAreFoundWithoutTheIndexOfTheirKey(t *testing.T) {
 		update("crates")
 	})
 }
+
+// MySQL 8.0.20 would read the range through the index on lot, and lock a further row for each lot.
+func TestACheckedWriteLocksNoMoreRowsThanPlainGORM(t *testing.T) {
+	eachMySQL(t, func(t *testing.T, db *gorm.DB) {
+		key := crateKeys["integer"]
+		fillCrates(t, db, "crates", key.columns, key.id, 4000)
+		requireSameLocks(t, db, "crates", key.model, 1200, gorm.Expr("id <= (SELECT 1200)"))
+	})
+}
