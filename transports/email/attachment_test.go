@@ -90,6 +90,22 @@ func TestAttachmentNamesAreCleaned(t *testing.T) {
 	}
 }
 
+func TestATemplateKeepsTheWholeNameOfAnAttachment(t *testing.T) {
+	files := fstest.MapFS{
+		"a.subject.txt": {Data: []byte("Hi")}, "a.txt": {Data: []byte("Hi")},
+		"a.attachments.txt": {Data: []byte("base64 eA== as {{.name}}.pdf")},
+	}
+	for name, want := range map[string]string{
+		"Invoice INV/2027/0002": "Invoice INV_2027_0002.pdf", `INV\\2`: "INV_2.pdf", "../../a": "_.._a.pdf",
+	} {
+		m, err := render(t, files, "a", `{"name":"`+name+`"}`)
+		require.NoError(t, err)
+		sent, err := sendFiles(t, email.Config{}, m.Attachments...)
+		require.NoError(t, err)
+		require.Equal(t, want, sent[0].Name)
+	}
+}
+
 func TestAttachmentsThatCannotBeSent(t *testing.T) {
 	ten := bytes.Repeat([]byte("x"), 10)
 	folder := email.Files(fstest.MapFS{"a.pdf": {Data: ten}})
