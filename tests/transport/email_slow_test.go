@@ -16,6 +16,7 @@ import (
 	"github.com/gorm-outbox/outbox/tests/internal/virtual"
 	"github.com/gorm-outbox/outbox/transports/email/smtp"
 	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
 )
 
 // slowServer delivers each email at once, and takes its time to confirm that.
@@ -40,30 +41,36 @@ func (s *slowServer) serve(ctx context.Context, conn *textproto.Conn) {
 	}
 }
 
+// processor returns one with the default settings, whose topics share a sender for the server.
+func (s *slowServer) processor(t *testing.T, db *gorm.DB, topics int) *outbox.Processor {
+	sender, err := smtp.New(smtp.Config{
+		Host: "mail.invalid", TLS: smtp.NoTLS,
+		Dial: func(context.Context, string, string) (net.Conn, error) {
+			ours, theirs := net.Pipe()
+			go s.serve(t.Context(), textproto.NewConn(theirs))
+			return ours, nil
+		},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = sender.Close() })
+	transports := map[string]outbox.Transport{}
+	for i := range topics {
+		transports[fmt.Sprint(mails, i)] = emailsBy(t, sender)
+	}
+	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
+		Transports: transports, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	return p
+}
+
 // deliver sends emails with the default settings, in virtual time. One is enqueued after each
 // interval, and the topics share a sender. It returns when the last was sent.
 func (s *slowServer) deliver(t *testing.T, emails, topics int, interval time.Duration) (took time.Duration) {
 	dsn := virtual.Create(t, "sqlite")
 	synctest.Test(t, func(t *testing.T) {
 		db, _ := virtual.Open(t, "sqlite", dsn, outbox.Plugin{}).Connect(outbox.Plugin{})
-		sender, err := smtp.New(smtp.Config{
-			Host: "mail.invalid", TLS: smtp.NoTLS,
-			Dial: func(context.Context, string, string) (net.Conn, error) {
-				ours, theirs := net.Pipe()
-				go s.serve(t.Context(), textproto.NewConn(theirs))
-				return ours, nil
-			},
-		})
-		require.NoError(t, err)
-		defer sender.Close()
-		transports := map[string]outbox.Transport{}
-		for i := range topics {
-			transports[fmt.Sprint(mails, i)] = emailsBy(t, sender)
-		}
-		p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
-			Transports: transports, Logger: slog.New(slog.DiscardHandler),
-		})
-		require.NoError(t, err)
+		p := s.processor(t, db, topics)
 		defer (&rig.Rig{TB: t}).Start(p)()
 
 		began := time.Now()
@@ -114,4 +121,31 @@ func TestAHealthyServerKeepsItsPaceAfterOneEmailHangs(t *testing.T) {
 	busy := (59*time.Second + emails*usual) / smtp.DefaultMaxConns
 	require.Less(t, server.deliver(t, emails, 2, 0), busy+3*time.Second)
 	require.EqualValues(t, emails, server.arrived.Load())
+}
+
+func TestAJobTriesEveryEmailOfASlowServer(t *testing.T) {
+	t.Parallel()
+	for name, others := range map[string]time.Duration{"once": 2 * time.Second, "always": 45 * time.Second} {
+		for _, emails := range []int{9, 90} {
+			t.Run(fmt.Sprint(name, emails), func(t *testing.T) {
+				server := &slowServer{takes: func(n int64) time.Duration {
+					if n == 1 {
+						return 45 * time.Second
+					}
+					return others
+				}}
+				dsn := virtual.Create(t, "sqlite")
+				synctest.Test(t, func(t *testing.T) {
+					db, _ := virtual.Open(t, "sqlite", dsn, outbox.Plugin{}).Connect(outbox.Plugin{})
+					for range emails {
+						rig.Enqueue(t, db, outbox.Message{Topic: fmt.Sprint(mails, 0), Recipient: "ana@example.test"})
+					}
+					summary := server.processor(t, db, 1).ProcessAll(t.Context())
+					require.Equal(t, emails, summary.Sent, summary)
+					require.Empty(t, summary.Stopped)
+					require.EqualValues(t, emails, server.arrived.Load())
+				})
+			})
+		}
+	}
 }
