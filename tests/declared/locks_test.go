@@ -173,7 +173,7 @@ func TestRowsAreFoundWithoutTheIndexOfTheirKey(t *testing.T) {
 func TestACheckedWriteLocksNoMoreRowsThanPlainGORM(t *testing.T) {
 	eachMySQL(t, func(t *testing.T, db *gorm.DB) {
 		key := crateKeys["integer"]
-		fillCrates(t, db, "crates", key.columns, key.id, 4000)
-		requireSameLocks(t, db, "crates", key.model, 1200, gorm.Expr("id <= (SELECT 1200)"))
+		fillCrates(t, db, "crates", key.columns, key.id, 30000)
+		requireSameLocks(t, db, "crates", key.model, 9000, gorm.Expr("id <= ? AND 1 = (SELECT 1)", 9000))
 	})
 }
