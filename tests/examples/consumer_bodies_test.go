@@ -52,11 +52,16 @@ func opensOurEnvelopes(w *warehouse) {
 }
 
 func keepsAnotherProducersEnvelope(member string) func(*warehouse) {
+	return keepsAnEventUnder(member, "payload/envelope", "unwrap it in Convert")
+}
+
+// keepsAnEventUnder publishes an event inside an object, which only the next deploy unwraps.
+func keepsAnEventUnder(member, failure, remedy string) func(*warehouse) {
 	return func(w *warehouse) {
 		w.start()
 		w.publish(withBody(7, `{"pattern": "order", %q: {"order": 7}}`, member))
-		w.consumer.prints("payload/envelope")
-		w.consumer.prints("unwrap it in Convert")
+		w.consumer.prints(failure)
+		w.consumer.prints(remedy)
 		w.broker.awaitDead(1)
 		w.stop()
 		require.Zero(w, rig.Scalar[int](w, w.DB, "SELECT count(*) FROM outbox_processed"))

@@ -44,6 +44,7 @@ func TestConnector(t *testing.T) {
 		{"renamed UUID tenant", testRenamedTenant},
 		{"bigint tenant", testBigintTenant},
 		{"deliveries", testDeliveries},
+		{"default converter", testDefaultConverter},
 		{"order and keys", testOrderAndKeys},
 	} {
 		running <- struct{}{}
@@ -103,6 +104,36 @@ func testDeliveries(t *testing.T, w *kafkatest.Connect) {
 	decoded, err := outbox.Decode[outbox.Bytes](got[2])
 	require.NoError(t, err)
 	require.Equal(t, binary, decoded)
+}
+
+// The worker's converter is that of Kafka's sample configuration, and wraps the payload as a string.
+func testDefaultConverter(t *testing.T, w *kafkatest.Connect) {
+	type placed struct{ Order int }
+	type optional struct{ Order *int } // which only the envelope's marker protects
+	p := newPipeline(t, w, outbox.Plugin{})
+	delete(p.Settings, "value.converter")
+	p.start()
+	rig.Enqueue(t, p.db, outbox.Message{Topic: p.Name, Type: "placed", Payload: placed{7}})
+	p.awaitType("placed")
+	d := p.published()[0]
+	_, err := outbox.Decode[optional](d)
+	require.ErrorContains(t, err, "payload/envelope", "%s", d.Payload)
+
+	var handled []placed
+	handler := outbox.Define[placed](p.Name, "placed").Consume(p.db, "warehouse",
+		func(_ *gorm.DB, v placed, _ outbox.Delivery) error {
+			handled = append(handled, v)
+			return nil
+		})
+	_, err = handler.Send(t.Context(), d)
+	require.ErrorContains(t, err, "payload/envelope", "%s", d.Payload)
+
+	wrapper, err := outbox.Decode[struct{ Payload string }](d)
+	require.NoError(t, err)
+	d.Payload = []byte(wrapper.Payload)
+	_, err = handler.Send(t.Context(), d)
+	require.NoError(t, err)
+	require.Equal(t, []placed{{7}}, handled, "the inbox does not skip the corrected replay")
 }
 
 func testBigintTenant(t *testing.T, w *kafkatest.Connect) {
