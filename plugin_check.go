@@ -1,10 +1,12 @@
 package outbox
 
 import (
+	"log/slog"
 	"strings"
 
 	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/dbconn"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
 
@@ -23,32 +25,29 @@ func (p Plugin) checkHandle(db *gorm.DB) error {
 // checkTable refuses the default table if the application keeps its own tables apart from it. The
 // outbox may then be that of another application or environment.
 func (in *installation) checkTable(db *gorm.DB) error {
-	if !in.defaultTable {
-		return nil
+	if prefix := tablePrefix(db); in.defaultTable && prefix != "" {
+		return check.Invalid("plugin %s: %s", in.plugin.Name(),
+			in.store.WhichTable("GORM's TablePrefix does not apply to the outbox", prefix))
 	}
-	if prefix := tablePrefix(db); prefix != "" {
-		return errWhichTable("GORM's TablePrefix does not apply to the outbox", prefix)
+	return in.checkDatabase(db, store.BeforeMigration, slog.Default())
+}
+
+// checkDatabase logs what would hinder deliveries, and returns an error for the first finding that
+// rules them out. A process may start while the database is down, so no answer is no error.
+func (in *installation) checkDatabase(db *gorm.DB, at store.Moment, log *slog.Logger) (err error) {
+	findings, _ := in.store.Check(contextOf(db), db, at)
+	for _, f := range findings {
+		switch {
+		case f.Kind == store.Obstacle:
+			log.Warn("outbox: database misconfigured", "table", in.plugin.Table, "reason", f.Text)
+		case err != nil:
+		case f.Kind == store.Incomplete:
+			err = check.Because(ErrNotInstalled, "table %s %s", in.plugin.Table, f.Text)
+		default:
+			err = check.Invalid("plugin %s: %s", in.plugin.Name(), f.Text)
+		}
 	}
-	answered, err := in.checkSearchPath(db)
-	in.unchecked = !answered
 	return err
-}
-
-// checkSearchPath is the part of checkTable that asks the database. A process may start while that
-// is down, so the lack of an answer is no error.
-func (in *installation) checkSearchPath(db *gorm.DB) (answered bool, err error) {
-	schema, err := in.store.SchemaInFront(contextOf(db), db)
-	if err != nil || schema == "" {
-		return err == nil, nil
-	}
-	return true, errWhichTable("the search_path finds the outbox in a later schema", schema+".")
-}
-
-// errWhichTable offers the existing table first, because the other choice strands its messages.
-func errWhichTable(cause, prefix string) error {
-	return check.Invalid("plugin outbox: %s, so it may belong to another application; set Table "+
-		"to %q to keep using it with its messages and keys, or to %q to begin an empty one",
-		cause, DefaultTable, prefix+DefaultTable)
 }
 
 // tablePrefix returns what the naming strategy puts before the name of a table. Asking for a name

@@ -3,9 +3,10 @@
 # and prints the directory of its executables. It needs no root, installs no system package and
 # starts no service.
 #
-# Products: postgres, mysql, mariadb, sqlite, rabbitmq, postfix, prometheus, promtool, jq, chromium.
-# Without a version they come from apt's packages for this system, or else from conda-forge. A
-# version of postgres, mysql or sqlite comes from conda-forge, and mariadb 11.8 from Debian.
+# Products: postgres, pgbouncer, mysql, mariadb, sqlite, rabbitmq, postfix, prometheus, promtool, jq
+# and chromium. Without a version they come from apt's packages for this system, or else from
+# conda-forge. A version of postgres, mysql or sqlite comes from conda-forge, and mariadb 11.8 from
+# Debian.
 set -eu
 
 say() { echo "server-binaries: $*" >&2; }
@@ -75,6 +76,11 @@ postgres() {
 	for program in "$tree"/usr/lib/postgresql/*/bin/*; do
 		wrap "$program"
 	done
+}
+
+pgbouncer() {
+	from_apt pgbouncer
+	wrap "$tree/usr/sbin/pgbouncer"
 }
 
 # Debian has no MySQL.
@@ -166,7 +172,7 @@ chromium() {
 
 if [ ! -e "$home/complete" ]; then
 	case $product in
-	postgres | mysql | mariadb | sqlite | rabbitmq | postfix) ;;
+	postgres | pgbouncer | mysql | mariadb | sqlite | rabbitmq | postfix) ;;
 	prometheus | promtool | jq | chromium) ;;
 	*) die "unknown product $product" ;;
 	esac

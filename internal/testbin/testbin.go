@@ -29,6 +29,7 @@ var places = map[string][]string{
 		"/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
 	},
 	"jq":         {"jq"},
+	"pgbouncer":  {"pgbouncer", "/usr/sbin/pgbouncer"},
 	"postfix":    {"/usr/lib/postfix/*bin/master", "/usr/lib*/postfix/master"},
 	"prometheus": {"prometheus"},
 	"promtool":   {"promtool"},
@@ -40,8 +41,8 @@ var places = map[string][]string{
 	},
 }
 
-// Find returns the path of the program of chromium, jq, postfix, prometheus, promtool or rabbitmq.
-// The error says how to get a missing one.
+// Find returns the path of the program of chromium, jq, pgbouncer, postfix, prometheus, promtool or
+// rabbitmq. The error says how to get a missing one.
 func Find(product string) (string, error) {
 	names, ok := places[product]
 	if !ok {

@@ -37,7 +37,7 @@ func checkObstacles(t *testing.T, db *gorm.DB) {
 		Table: p.Table, TenantName: p.Tenant.Name, TenantType: "text", Record: outbox.Record{},
 	})
 	require.NoError(t, err)
-	_, err = s.FindObstacles(db)
+	_, err = s.Check(t.Context(), db, store.BeforeDelivery)
 	require.NoError(t, err)
 }
 

@@ -21,14 +21,12 @@ func TestASchemaInFrontGetsNoSecondOutbox(t *testing.T) {
 	require.EqualValues(t, 1, rig.Count(t, db, "outbox"))
 }
 
-func TestAnInvalidIndexForFairClaimsIsRefused(t *testing.T) {
+func TestAnInvalidIndexForFairClaimsIsBuiltAgain(t *testing.T) {
 	t.Parallel()
 	db := rig.OpenGorm(t, rig.Postgres(t), gorm.Config{})
 	fair := outbox.Plugin{Fair: true}
 	require.NoError(t, fair.Migrate(db))
 	rig.Exec(t, db, "UPDATE pg_index SET indisvalid = false WHERE indexrelid = to_regclass('outbox_fair')")
-	const repair = `REINDEX INDEX CONCURRENTLY "outbox_fair"`
-	require.ErrorContains(t, fair.Migrate(db), repair)
-	rig.Exec(t, db, repair)
 	require.NoError(t, fair.Migrate(db))
+	require.True(t, rig.Scalar[bool](t, db, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'outbox_fair'::regclass"))
 }

@@ -2,6 +2,8 @@ package upgrade
 
 import (
 	"flag"
+	"io"
+	"log"
 	"os"
 	"testing"
 
@@ -15,6 +17,7 @@ const payload = `{"amount": 12345678901234567890.10, "name": "Zoë 🚚"}`
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	log.SetOutput(io.MultiWriter(os.Stderr, &defaultLog))
 	var err error
 	if bin, err = os.MkdirTemp("", "outbox-upgrade"); err != nil {
 		panic(err)
