@@ -30,7 +30,7 @@ var countedReports = []entry{
 	})},
 }
 
-// latestReports has the call behind "outbox stats --check --reports" and the overview. Neither
+// latestReports has the call behind "outbox stats --check" and the overview. Neither
 // database reaches its limit of 100,000 records.
 var latestReports = []entry{
 	{"health.Undelivered", upTo(onePass), func(w *world) error {
