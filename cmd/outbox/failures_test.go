@@ -16,7 +16,7 @@ func TestFailuresSumUpAPeriod(t *testing.T) {
 
 		ids := r.enqueue(mails(3)...)
 		r.change(sent(), ids...)
-		r.change(values{"due_at": longAgo}, ids...)
+		r.change(values{"due_at": longAgo, "created_at": longAgo}, ids...)
 		require.Contains(r, r.exits(exitOK, night...).stderr, "All clear: 3 messages were sent")
 
 		r.change(values{"report_status": "bounced"}, ids[0])

@@ -153,7 +153,8 @@ func TestOneOfTwoServicesDiesOnARealPrometheus(t *testing.T) {
 			t.Parallel()
 			shop, billing := rig.New(t), rig.New(t)
 			for _, service := range []*rig.Rig{shop, billing} {
-				service.Enqueue(1, outbox.Message{ScheduledFor: time.Now().Add(-time.Hour)})
+				service.Enqueue(1, outbox.Message{})
+				service.Exec("UPDATE outbox SET due_at = due_at - interval '1 hour', created_at = created_at - interval '1 hour'")
 			}
 			require.NoError(t, outbox.Pause(shop.DB, outbox.Lane{Topic: rig.Orders}, outbox.PauseOptions{}))
 			shopWeb, shopWorker := newTarget(t, shop, jobs[0]), newTarget(t, shop, jobs[1])

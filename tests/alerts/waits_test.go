@@ -85,6 +85,20 @@ func waits() []situation {
 			alerts: []string{"OutboxHeld"}, remedy: repairAnd("resume --topic email --tenant acme"),
 		},
 		{
+			name: "a forgotten pause of a type", lasts: 62,
+			cause: func(s *shop) {
+				s.perMinute = 1
+				s.run("pause --topic email --type digest")
+				s.enqueue(1, outbox.Message{Type: "digest"})
+			},
+			alerts: []string{"OutboxHeld"}, remedy: repairAnd("resume --topic email --type digest"),
+		},
+		{name: "a short outage for messages that were scheduled for the past", lasts: 8, badge: "Failing", cause: func(s *shop) {
+			s.perMinute = 0
+			s.pass(2)
+			fail(12, outbox.Message{ScheduledFor: time.Now().AddDate(0, 0, -26)}, policy.CategoryNetwork)(s)
+		}},
+		{
 			name: "an outage beside a paused tenant and a full mailbox", fair: true, lasts: 18,
 			cause: func(s *shop) {
 				fail(1, outbox.Message{}, policy.CategoryNetwork)(s)

@@ -202,6 +202,7 @@ func drillDeadProcessor(r *rig.Rig, page *browser.Page, home string) {
 	r.Exec(`UPDATE outbox_workers SET owner = 'web-7', mode = 'running', seen_at = now() - interval '9 minutes',
 		alive_until = now() - interval '8 minutes' WHERE topics = '["push"]'`)
 	r.Exec(`UPDATE outbox SET status = 'processing', lease_owner = 'web-7', leased_until = now() + interval '1 hour',
+		created_at = now() - interval '9 minutes',
 		due_at = now() - interval '9 minutes', updated_at = now() - interval '9 minutes' WHERE topic = 'push'`)
 	page.Visit(home)
 	page.Click("Workers")

@@ -141,6 +141,7 @@ func collect(t *testing.T, db *gorm.DB, pages *dashboard.Handler) {
 		for topic, age := range ages {
 			rig.Exec(t, db, "UPDATE outbox SET due_at = now() - ? * interval '1 second' WHERE topic = ?",
 				age(left.Minutes()), topic)
+			rig.Exec(t, db, "UPDATE outbox SET created_at = due_at WHERE due_at < created_at AND status = 'pending'")
 		}
 		pages.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
 		rig.Pass(step)

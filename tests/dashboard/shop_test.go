@@ -71,7 +71,8 @@ func openShop(t testing.TB, db *gorm.DB, scale int) {
 	for topic, age := range map[string]time.Duration{
 		"email": 3 * time.Second, "webhook": 7 * time.Minute, "whatsapp": 24 * time.Minute,
 	} {
-		change(t, db, map[string]any{"due_at": now.Add(-age)}, "topic = ? AND status = 'pending' AND attempts = 0", topic)
+		change(t, db, map[string]any{"due_at": now.Add(-age), "created_at": now.Add(-age)},
+			"topic = ? AND status = 'pending' AND attempts = 0", topic)
 	}
 	change(t, db, map[string]any{"due_at": now.Add(20 * time.Hour)}, "type = 'cart_reminder'")
 	change(t, db, map[string]any{"failing_since": now.Add(-7*time.Minute - 30*time.Second)}, "failing_since IS NOT NULL")

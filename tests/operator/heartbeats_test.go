@@ -137,7 +137,7 @@ func TestALimitIsNamedInsteadOfTheProcessors(t *testing.T) {
 		require.NoError(t, db.Use(outbox.Plugin{}))
 		r := &rig.Rig{TB: t, DB: db}
 		last := r.Enqueue(5, outbox.Message{TenantID: "acme"})[4].ID
-		r.Exec("UPDATE outbox SET due_at = due_at - interval '1 hour'")
+		r.Exec("UPDATE outbox SET due_at = due_at - interval '1 hour', created_at = created_at - interval '1 hour'")
 		if rate == (policy.Rate{}) {
 			require.NoError(t, outbox.SetRate(db, outbox.TenantRate{
 				Topic: rig.Orders, TenantID: "acme", PerSecond: 0.01, Note: "import",

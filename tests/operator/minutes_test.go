@@ -18,7 +18,7 @@ func TestACountInTheFutureHidesNoOther(t *testing.T) {
 		now, err := outbox.Plugin{}.Now(db)
 		require.NoError(t, err)
 		due := now.Truncate(time.Second).Add(time.Millisecond - time.Hour)
-		require.NoError(t, db.Table("outbox").Where("id > 0").Update("due_at", due).Error)
+		rig.Exec(t, db, "UPDATE outbox SET due_at = ?, created_at = ?", due, due)
 		const count = "INSERT INTO outbox_minutes (minute, topic, sent, failed) VALUES (?, ?, 1, 0)"
 		rig.Exec(t, db, count, now.Unix()/60-1, "email")
 		rig.Exec(t, db, count, now.AddDate(0, 1, 0).Unix()/60, "sms")
