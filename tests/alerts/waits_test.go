@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -75,24 +76,6 @@ func waits() []situation {
 			cause:  func(s *shop) { s.enqueue(45, outbox.Message{}) },
 			alerts: []string{"OutboxLate"}, check: "has been due for", badge: "Late", remedy: redeploy,
 		},
-		{
-			name: "a forgotten pause of a tenant", fair: true, lasts: 62,
-			cause: func(s *shop) {
-				s.perMinute = 1
-				s.run("pause --topic email --tenant acme")
-				s.enqueue(1, outbox.Message{TenantID: "acme"})
-			},
-			alerts: []string{"OutboxHeld"}, remedy: repairAnd("resume --topic email --tenant acme"),
-		},
-		{
-			name: "a forgotten pause of a type", lasts: 62,
-			cause: func(s *shop) {
-				s.perMinute = 1
-				s.run("pause --topic email --type digest")
-				s.enqueue(1, outbox.Message{Type: "digest"})
-			},
-			alerts: []string{"OutboxHeld"}, remedy: repairAnd("resume --topic email --type digest"),
-		},
 		{name: "a short outage for messages that were scheduled for the past", lasts: 8, badge: "Failing", cause: func(s *shop) {
 			s.perMinute = 0
 			s.pass(2)
@@ -119,7 +102,29 @@ func waits() []situation {
 			alerts: []string{"OutboxFailing"}, check: "failing", badge: "Failing", remedy: afterOutage,
 		},
 	}
-	return append(all, lanes()...)
+	return slices.Concat(all, forgotten, lanes())
+}
+
+// forgotten are the pauses of a part of a topic that nobody ends.
+var forgotten = []situation{
+	{
+		name: "a forgotten pause of a tenant", fair: true, lasts: 62,
+		cause: func(s *shop) {
+			s.perMinute = 1
+			s.run("pause --topic email --tenant acme")
+			s.enqueue(1, outbox.Message{TenantID: "acme"})
+		},
+		alerts: []string{"OutboxHeld"}, remedy: repairAnd("resume --topic email --tenant acme"),
+	},
+	{
+		name: "a forgotten pause of a type", lasts: 62,
+		cause: func(s *shop) {
+			s.perMinute = 1
+			s.run("pause --topic email --type digest")
+			s.enqueue(1, outbox.Message{Type: "digest"})
+		},
+		alerts: []string{"OutboxHeld"}, remedy: repairAnd("resume --topic email --type digest"),
+	},
 }
 
 // lanes holds or limits a part of an otherwise idle topic, for each kind of claim.
