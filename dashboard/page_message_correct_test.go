@@ -78,6 +78,7 @@ func TestSomeMessagesCannotBeCorrected(t *testing.T) {
 		"suppressed": {"status": "rejected", "last_error_category": "suppressed"},
 		"deleted":    {"status": "sent", "redacted_at": time.Now()},
 		"cancelled":  {"status": "cancelled"},
+		"replaced":   {"status": "rejected", "replaced_at": time.Now()},
 		"expired":    {"status": "failed", "expires_at": time.Now().Add(-time.Hour)},
 	} {
 		h, db := open(t, Options{Reveal: revealAll})
@@ -90,6 +91,18 @@ func TestSomeMessagesCannotBeCorrected(t *testing.T) {
 		require.Contains(t, decode(t, w)["error"], why)
 		require.Equal(t, before, revealed(t, db, 1))
 	}
+}
+
+func TestAReplacedMessageSaysWhyItCannotBeRedriven(t *testing.T) {
+	h, db := open(t, Options{})
+	enqueue(t, db, 1, mistyped)
+	dead := db.Table("outbox").Where("id = 1").Session(&gorm.Session{})
+	require.NoError(t, dead.Updates(map[string]any{"status": "rejected", "dead_at": time.Now()}).Error)
+	require.Contains(t, pageText(get(t, h, "/messages/1")), "Redrive…")
+	require.NoError(t, dead.Update("replaced_at", time.Now()).Error)
+	page := pageText(get(t, h, "/messages/1"))
+	require.NotContains(t, page, "Redrive…")
+	require.Regexp(t, "replaced by a newer message at .*so it cannot be redriven", page)
 }
 
 func TestARefusedCorrectionKeepsItsForm(t *testing.T) {

@@ -1,6 +1,8 @@
 package features
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +10,7 @@ import (
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -85,5 +88,68 @@ func TestReplaceAndCancelWorkInParts(t *testing.T) {
 		require.Len(t, records, 2)
 		require.Equal(t, latest[0].ID, records[1].ID)
 		require.Equal(t, records[0].DueAt, records[1].DueAt)
+	})
+}
+
+func TestAnUpdateCostsTheSameAfterManyDeathsOfItsKey(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		update := func(m outbox.Message) cost {
+			rig.Enqueue(t, db, m) // meets the deaths, once
+			rig.Exec(t, db, "UPDATE outbox SET status = 'sent', sent_at = created_at WHERE status = 'pending'")
+			if db.Name() == "postgres" {
+				rig.Exec(t, db, "VACUUM ANALYZE outbox")
+			}
+			return measure(t, db, func(tx *gorm.DB) {
+				_, err := outbox.Enqueue(tx, m)
+				require.NoError(t, err)
+			})
+		}
+		healthy := update(price(0))
+		require.Equal(t, 2, healthy.statements, "the insert, and one read")
+		old := price(1)
+		old.Replace = false
+		for _, c := range []struct{ status, ended string }{
+			{"rejected", "dead_at"}, {"sent", "sent_at"}, {"failed", "dead_at"}, {"expired", "dead_at"},
+		} {
+			rig.Enqueue(t, db, slices.Repeat([]outbox.Message{old}, 500)...)
+			rig.Exec(t, db, "UPDATE outbox SET status = ?, "+c.ended+" = created_at WHERE status = 'pending'", c.status)
+			var after cost
+			// Until InnoDB has purged the old index entries, MariaDB counts them.
+			rig.Await(t, "an update reads few rows after 500 were "+c.status, func() bool {
+				after = update(price(2))
+				return after.rows <= healthy.rows+10
+			})
+			require.Equal(t, healthy.statements, after.statements, c.status)
+			if db.Name() == "sqlite" {
+				require.Contains(t, after.plans, "outbox_dead_keys")
+			}
+		}
+	})
+}
+
+// Only the first update locks the claimed message, so a stream of them cannot starve its outcome.
+func TestLaterUpdatesDoNotDelayTheOutcomeOfAClaimedMessage(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		if db.Name() == "sqlite" {
+			return // every outcome waits for the only writer
+		}
+		rig.Enqueue(t, db, price(0))
+		box := &rig.Mailbox{}
+		for version := range 3 {
+			var open *gorm.DB
+			s := rig.Drain(t, db, outbox.TransportFunc(func(ctx context.Context, d outbox.Delivery) (string, error) {
+				if open != nil {
+					return "", errors.New("one message for each round")
+				}
+				rig.Enqueue(t, db, price(2*version+1))
+				open = rig.Begin(t, db)
+				_, err := outbox.Enqueue(open, price(2*version+2))
+				assert.NoError(t, err)
+				return box.Send(ctx, d)
+			}))
+			require.Equal(t, 1, s.Sent)
+			require.NoError(t, open.Commit().Error)
+		}
+		require.Equal(t, []string{"0", "2", "4"}, payloads(box))
 	})
 }

@@ -1,0 +1,173 @@
+CREATE TABLE `outbox` (
+  `id` bigint(20) NOT NULL AUTO_INCREMENT,
+  `tenant_id` varchar(255) NOT NULL DEFAULT '',
+  `topic` varchar(255) NOT NULL,
+  `type` varchar(255) NOT NULL,
+  `recipient` varchar(2000) NOT NULL,
+  `payload` longtext NOT NULL,
+  `headers` longtext DEFAULT NULL,
+  `message_id` char(36) NOT NULL,
+  `idempotency_key` varchar(255) DEFAULT NULL,
+  `replaces` bigint(20) DEFAULT NULL,
+  `ordering_key` varchar(200) DEFAULT NULL,
+  `status` varchar(255) NOT NULL,
+  `attempts` int(11) NOT NULL,
+  `max_attempts` int(11) NOT NULL,
+  `due_at` datetime(6) NOT NULL,
+  `expires_at` datetime(6) DEFAULT NULL,
+  `lease_token` varchar(255) DEFAULT NULL,
+  `lease_owner` varchar(255) DEFAULT NULL,
+  `leased_until` datetime(6) DEFAULT NULL,
+  `last_error_category` varchar(255) DEFAULT NULL,
+  `last_error_code` varchar(255) DEFAULT NULL,
+  `last_error_text` varchar(2000) DEFAULT NULL,
+  `external_id` varchar(255) DEFAULT NULL,
+  `history` longtext DEFAULT NULL,
+  `unknown_since` datetime(6) DEFAULT NULL,
+  `report_status` varchar(255) DEFAULT NULL,
+  `report_code` varchar(255) DEFAULT NULL,
+  `report_at` datetime(6) DEFAULT NULL,
+  `sent_at` datetime(6) DEFAULT NULL,
+  `dead_at` datetime(6) DEFAULT NULL,
+  `blocks_key` tinyint(1) DEFAULT NULL,
+  `created_at` datetime(6) NOT NULL,
+  `updated_at` datetime(6) NOT NULL,
+  `due_before_hold` datetime(6) DEFAULT NULL,
+  `failing_since` datetime(6) DEFAULT NULL,
+  `copy_id` bigint(20) DEFAULT NULL,
+  `redacted_at` datetime(6) DEFAULT NULL,
+  `batch_ids` text DEFAULT NULL,
+  `dead_handled_at` datetime(6) DEFAULT NULL,
+  `dead_retry_at` datetime(6) DEFAULT NULL,
+  `open_key` varchar(200) GENERATED ALWAYS AS (case when `sent_at` is null and (`dead_at` is null or `blocks_key` <> 0) then `ordering_key` end) STORED,
+  PRIMARY KEY (`id`),
+  UNIQUE KEY `outbox_key` (`tenant_id`,`idempotency_key`),
+  KEY `outbox_due` (`topic`,`sent_at`,`dead_at`,`ordering_key`,`due_at`,`id`),
+  KEY `outbox_ordered` (`topic`,`open_key`,`tenant_id`,`id`),
+  KEY `outbox_external` (`external_id`,`topic`,`failing_since`),
+  KEY `outbox_dead` (`dead_at`,`id`),
+  KEY `outbox_failed` (`blocks_key`,`dead_at`,`id`),
+  KEY `outbox_failed_keys` (`blocks_key`,`ordering_key`,`dead_at`)
+) ENGINE=InnoDB AUTO_INCREMENT=35 DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_nopad_bin ROW_FORMAT=DYNAMIC;
+INSERT INTO `outbox` VALUES
+(1,'acme','email','sent','','null',NULL,'01a2e712-8ebe-7ad8-9036-8464ea2757bd','order:1',0,NULL,'sent',1,16,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'sent',NULL,NULL,'delivered','250','2027-01-05 18:18:02.881666','2027-01-05 18:18:02.864762',NULL,NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.864762',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(2,'acme','email','retrying','','null',NULL,'01a2e712-8ebe-7ae0-aaaf-39f8c423d665','order:2',0,NULL,'pending',1,16,'2027-01-05 18:18:36.083010',NULL,NULL,NULL,NULL,'network','503',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.867049Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"network\", \"code\": \"503\", \"owner\": \"worker\"}]',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.867049',NULL,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL),
+(3,'','email','rejected','','null',NULL,'01a2e712-8ebe-7ae6-a7fd-be9bc5ac9a92',NULL,NULL,NULL,'rejected',1,16,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,'number','no_such_user',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.867049Z\", \"attempt\": 1, \"status\": \"rejected\", \"category\": \"number\", \"code\": \"no_such_user\", \"owner\": \"worker\"}]',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.867049',NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.867049',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(4,'','email','failed','','null',NULL,'01a2e712-8ebe-7aea-ba22-d8c4299cca3a',NULL,NULL,NULL,'failed',1,1,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,'network','503',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.867049Z\", \"attempt\": 1, \"status\": \"failed\", \"category\": \"network\", \"code\": \"503\", \"owner\": \"worker\"}]',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.867049',NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.867049',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(5,'','email','cancelled','','null',NULL,'01a2e712-8ebe-7af1-8334-9701c88cff6b',NULL,NULL,NULL,'cancelled',0,16,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.824687',0,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.824687',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(6,'','email','scheduled','','null',NULL,'01a2e712-8ebe-7b05-9307-57cfba60d8a5',NULL,NULL,NULL,'pending',0,16,'2099-01-01 00:00:00.000000',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(7,'blue','email','paused tenant','','null',NULL,'01a2e712-8ebe-7b08-91c2-2a63ec7b3939',NULL,NULL,NULL,'pending',0,16,'2027-01-05 19:18:02.843077',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.817480','2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(8,'','news','paused topic','','null',NULL,'01a2e712-8ebe-7b0c-8859-45dc793c1dcc',NULL,NULL,NULL,'pending',0,16,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(9,'','sms','limited','','null',NULL,'01a2e712-8ebe-7b1e-9ff0-a5611e900be6',NULL,NULL,NULL,'pending',0,16,'2027-01-05 18:19:09.184651',NULL,NULL,NULL,NULL,'rate_limited',NULL,NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.867049Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"rate_limited\", \"code\": null, \"owner\": \"worker\"}]',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.867049',NULL,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL),
+(10,'','orders','blocking','','null',NULL,'01a2e712-8ebe-7b21-a5e0-969dd7c78bb0',NULL,NULL,'order:1','rejected',1,16,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,'number','no_such_user',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.867049Z\", \"attempt\": 1, \"status\": \"rejected\", \"category\": \"number\", \"code\": \"no_such_user\", \"owner\": \"worker\"}]',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.867049',1,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.867049',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'order:1'),
+(11,'','orders','blocked','','null',NULL,'01a2e712-8ebe-7b26-80ae-4ee010aeaeda',NULL,NULL,'order:1','pending',0,16,'2027-01-05 18:18:02.817480',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.817480','2027-01-05 18:18:02.867049',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'order:1'),
+(12,'','email','pending','ann@example.com','{\"amount\": 12345678901234567890.10, \"name\": \"Zoë 🚚\"}','{\"traceparent\":\"00-1\"}','01a2e712-8f05-7511-b965-bed1ba25285b',NULL,NULL,NULL,'pending',0,16,'2027-01-05 18:18:02.891574',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.891574','2027-01-05 18:18:02.891574',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(13,'','email','expired','','null',NULL,'01a2e712-8f05-7530-a626-04c921f0e5b2',NULL,NULL,NULL,'pending',0,16,'2027-01-05 18:18:02.891574','2027-01-05 18:19:02.884893',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.891574','2027-01-05 18:18:02.891574',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(14,'','orders','first','','null',NULL,'01a2e712-8f05-7534-b0fc-8add12e4de34',NULL,NULL,'order:2','pending',0,16,'2027-01-05 18:18:02.891574',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.891574','2027-01-05 18:18:02.891574',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'order:2'),
+(15,'','orders','second','','null',NULL,'01a2e712-8f05-7539-9a0c-c662899a41ff',NULL,NULL,'order:2','pending',0,16,'2027-01-05 18:18:02.891574',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.891574','2027-01-05 18:18:02.891574',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'order:2'),
+(16,'','push','leased','','null',NULL,'01a2e712-8f05-753d-8ec0-93d80b370d57',NULL,NULL,NULL,'processing',1,16,'2027-01-05 18:18:02.891574',NULL,'lwgVxVtYGrZVzuZk','worker','2027-01-05 18:20:03.102600',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.891574','2027-01-05 18:18:03.102600',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(17,'features','events','routed','https://a.invalid','null','{\"outbox-key-seed\":\"5SMFW2A37ZGL57PO5HX33VP3TO\"}','8a59f4f5-d4a5-4f9f-8351-000000000001','8a59f4f5-d4a5-4f9f-8351-000000000001#97a0fd8e50df96e6',0,'customer:7#246ebaed59d48c95','pending',1,16,'2027-01-05 18:18:27.930391',NULL,NULL,NULL,NULL,'network','0c0d50e8-7fe0-5f66-9441-ef330f0f',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.968159Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"network\", \"code\": \"0c0d50e8-7fe0-5f66-9441-ef330f0f\", \"owner\": \"worker\"}]','2027-01-05 18:18:02.945662',NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.894255','2027-01-05 18:18:02.968159',NULL,'2027-01-05 18:18:02.894255',NULL,NULL,NULL,NULL,NULL,'customer:7#246ebaed59d48c95'),
+(18,'features','events','routed','https://b.invalid','null','{\"outbox-key-seed\":\"FA74OBYZB3RW33LAYCNPPGSWOX\"}','8a59f4f5-d4a5-4f9f-8351-000000000001','8a59f4f5-d4a5-4f9f-8351-000000000001#0cb8eb339187ee40',0,'customer:7#00d82f3bc9c7f274','pending',1,16,'2027-01-05 18:18:31.165511',NULL,NULL,NULL,NULL,'network','b385f40f-309b-5310-bdee-f420992a',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.968159Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"network\", \"code\": \"b385f40f-309b-5310-bdee-f420992a\", \"owner\": \"worker\"}]','2027-01-05 18:18:02.945662',NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.894255','2027-01-05 18:18:02.968159',NULL,'2027-01-05 18:18:02.894255',NULL,NULL,NULL,NULL,NULL,'customer:7#00d82f3bc9c7f274'),
+(19,'features','events','chosen','','null','{\"outbox-key-seed\":\"6LQJY2D53XQ56FHD7MOV5OZUHU\"}','8a59f4f5-d4a5-4f9f-8351-000000000002','8a59f4f5-d4a5-4f9f-8351-000000000002',0,NULL,'pending',1,16,'2027-01-05 18:18:38.735852',NULL,NULL,NULL,NULL,'network','2da89444-56e5-508b-8b86-f859a292',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.959602Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"network\", \"code\": \"2da89444-56e5-508b-8b86-f859a292\", \"owner\": \"worker\"}]','2027-01-05 18:18:02.936843',NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.894255','2027-01-05 18:18:02.959602',NULL,'2027-01-05 18:18:02.894255',NULL,NULL,NULL,NULL,NULL,NULL),
+(20,'features','calls','in the call','','null',NULL,'01a2e712-8f0c-78c1-96a3-236fc1d17902',NULL,NULL,NULL,'pending',1,16,'2027-01-05 18:18:38.407224',NULL,NULL,NULL,NULL,'network','091bd1d204401021266567e15177d489',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.974210Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"network\", \"code\": \"091bd1d204401021266567e15177d489\", \"owner\": \"worker\"}]','2027-01-05 18:18:02.964568',NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.894255','2027-01-05 18:18:02.974210',NULL,'2027-01-05 18:18:02.894255',NULL,NULL,'20x3',NULL,NULL,NULL),
+(21,'features','calls','in the call','','null',NULL,'01a2e712-8f0c-78c5-b66b-2145c551fe5c',NULL,NULL,NULL,'pending',1,16,'2027-01-05 18:18:38.407224',NULL,NULL,NULL,NULL,'network','091bd1d204401021266567e15177d489',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.974210Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"network\", \"code\": \"091bd1d204401021266567e15177d489\", \"owner\": \"worker\"}]','2027-01-05 18:18:02.964568',NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.894255','2027-01-05 18:18:02.974210',NULL,'2027-01-05 18:18:02.894255',NULL,NULL,'20x3',NULL,NULL,NULL),
+(22,'features','calls','in the call','','null',NULL,'01a2e712-8f0c-78c8-960a-ef73b1b4e50b',NULL,NULL,NULL,'pending',1,16,'2027-01-05 18:18:38.407224',NULL,NULL,NULL,NULL,'network','091bd1d204401021266567e15177d489',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.974210Z\", \"attempt\": 1, \"status\": \"pending\", \"category\": \"network\", \"code\": \"091bd1d204401021266567e15177d489\", \"owner\": \"worker\"}]','2027-01-05 18:18:02.964568',NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.894255','2027-01-05 18:18:02.974210',NULL,'2027-01-05 18:18:02.894255',NULL,NULL,'20x3',NULL,NULL,NULL),
+(23,'features','invoices','handled','','null',NULL,'01a2e712-8f0c-78cd-9395-e9b9e936848e',NULL,NULL,NULL,'rejected',1,16,'2027-01-05 18:18:02.894255',NULL,NULL,NULL,NULL,'number','no_such_user',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:02.968159Z\", \"attempt\": 1, \"status\": \"rejected\", \"category\": \"number\", \"code\": \"no_such_user\", \"owner\": \"worker\"}]',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.968159',NULL,'2027-01-05 18:18:02.894255','2027-01-05 18:18:02.968159',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:02.968159',NULL,NULL),
+(24,'features','invoices','unhandled','','null',NULL,'01a2e712-8f6e-7799-8605-d6752e65a40b',NULL,NULL,NULL,'rejected',1,16,'2027-01-05 18:18:02.990769',NULL,NULL,NULL,NULL,'number','no_such_user',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:03.008530Z\", \"attempt\": 1, \"status\": \"rejected\", \"category\": \"number\", \"code\": \"no_such_user\", \"owner\": \"worker\"}]',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.008530',NULL,'2027-01-05 18:18:02.990769','2027-01-05 18:18:03.008530',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(25,'features','events','binary','','[\"outbox.Bytes:c41f7be2\",\"application/avro\",\"AP8=\"]',NULL,'01a2e712-8f84-773d-80e3-f6dbcf6f26e0',NULL,NULL,NULL,'pending',0,16,'2027-01-05 18:18:03.012684',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.012684','2027-01-05 18:18:03.012684',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(26,'features','events','price','','100',NULL,'01a2e712-8f85-76d7-9ee6-b9ce95b1ce4f',NULL,NULL,'product:1','cancelled',0,16,'2027-01-05 18:18:03.016656',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.019820',0,'2027-01-05 18:18:03.016656','2027-01-05 18:18:03.019820',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(27,'features','events','price','','200',NULL,'01a2e712-8f89-78d3-afc4-be03f84f7ead','v2',0,'product:1','rejected',0,16,'2027-01-05 18:18:03.016656',NULL,NULL,NULL,NULL,'suppressed','replaced',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.025332',0,'2027-01-05 18:18:03.018276','2027-01-05 18:18:03.025332',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(28,'features','events','price','','300',NULL,'01a2e712-8f8c-7c00-a02c-00101802a766','v3',0,'product:1','pending',0,16,'2027-01-05 18:18:03.016656',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.021433','2027-01-05 18:18:03.021433',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'product:1'),
+(29,'features','marks','sent anyway','','null',NULL,'01a2e712-8f92-72a7-a4df-ab3fe50e7cef','sent anyway',0,NULL,'sent',1,16,'2027-01-05 18:18:03.026676','1296-02-29 01:02:03.004000',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.040214',NULL,NULL,'2027-01-05 18:18:03.026676','2027-01-05 18:18:03.040214',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(30,'features','marks','sent without expiry','','null',NULL,'01a2e712-8fa2-7a2b-9396-38acac7665fd','sent without expiry',0,NULL,'sent',1,16,'2027-01-05 18:18:03.045142','1800-01-01 00:00:00.000000',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.051824',NULL,NULL,'2027-01-05 18:18:03.045142','2027-01-05 18:18:03.051824',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(31,'features','marks','stopped','','null',NULL,'01a2e712-8fac-7419-8557-71d932a62323','stopped',0,NULL,'cancelled',1,16,'2027-01-05 18:18:03.053251','1296-02-29 01:02:03.004000',NULL,NULL,NULL,'unknown','eof',NULL,NULL,'[{\"at\": \"2027-01-05T18:18:03.062124Z\", \"attempt\": 1, \"status\": \"cancelled\", \"category\": \"unknown\", \"code\": \"eof\", \"owner\": \"agent\"}]',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.062124',0,'2027-01-05 18:18:03.053251','2027-01-05 18:18:03.062124',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(32,'features','marks','still claimed','','null',NULL,'01a2e712-8fb7-7517-8f73-e0731516ac50','still claimed',0,NULL,'processing',1,16,'2027-01-05 18:18:03.063893','1296-02-29 01:02:03.004000','o0EzWtwyYwHxP1Zk','agent','2027-01-05 18:19:03.067037',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.063893','2027-01-05 18:18:03.067037',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(33,'features','updates','update','','null',NULL,'01a2e712-8fbd-781a-bbe4-756ce4e3b12b',NULL,NULL,'product:2','rejected',1,16,'2027-01-05 18:18:03.069743',NULL,NULL,NULL,NULL,'rejected',NULL,NULL,NULL,'[{\"at\": \"2027-01-05T18:18:03.083023Z\", \"attempt\": 1, \"status\": \"rejected\", \"category\": \"rejected\", \"code\": null, \"owner\": \"agent\"}]',NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.083023',NULL,'2027-01-05 18:18:03.069743','2027-01-05 18:18:03.083023',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL),
+(34,'features','updates','update','','null',NULL,'01a2e712-8fcc-7bb8-91a1-dabba51d9a50',NULL,NULL,'product:2','pending',0,16,'2027-01-05 18:18:03.085159',NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,NULL,'2027-01-05 18:18:03.085159','2027-01-05 18:18:03.085159',NULL,NULL,NULL,NULL,NULL,NULL,NULL,'product:2');
+CREATE TABLE `outbox_handlers` (
+  `topic` varchar(255) NOT NULL,
+  `handled_until` datetime(6) NOT NULL,
+  `seen_at` datetime(6) NOT NULL,
+  PRIMARY KEY (`topic`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_nopad_bin ROW_FORMAT=DYNAMIC;
+INSERT INTO `outbox_handlers` VALUES
+('invoices','2027-01-05 18:18:02.914091','2027-01-05 18:18:02.982308');
+CREATE TABLE `outbox_lanes` (
+  `topic` varchar(255) NOT NULL,
+  `tenant_id` varchar(255) NOT NULL,
+  `paused_until` datetime(6) DEFAULT NULL,
+  `note` varchar(255) NOT NULL,
+  `reason` varchar(255) NOT NULL,
+  `held_until` datetime(6) DEFAULT NULL,
+  `failures` bigint(20) NOT NULL,
+  `opened` bigint(20) NOT NULL,
+  `fence` varchar(255) NOT NULL,
+  `updated_at` datetime(6) NOT NULL,
+  `tokens` bigint(20) DEFAULT NULL,
+  `granted` bigint(20) DEFAULT NULL,
+  `refilled_at` datetime(6) DEFAULT NULL,
+  `rate` bigint(20) DEFAULT NULL,
+  PRIMARY KEY (`topic`,`tenant_id`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_nopad_bin ROW_FORMAT=DYNAMIC;
+INSERT INTO `outbox_lanes` VALUES
+('email','blue','9999-12-31 00:00:00.000000','by Bob','',NULL,0,0,'','2027-01-05 18:18:02.813229',NULL,NULL,NULL,NULL),
+('news','','9999-12-31 00:00:00.000000','by Ann','',NULL,0,0,'','2027-01-05 18:18:02.812770',NULL,NULL,NULL,NULL),
+('sms','',NULL,'','rate_limited','2027-01-05 18:19:08.393148',0,0,'0yI9SnieI39Ec5TO','2027-01-05 18:18:02.872778',NULL,NULL,NULL,NULL);
+CREATE TABLE `outbox_minutes` (
+  `minute` bigint(20) NOT NULL,
+  `topic` varchar(255) NOT NULL,
+  `sent` bigint(20) NOT NULL,
+  `failed` bigint(20) NOT NULL,
+  PRIMARY KEY (`minute`,`topic`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_nopad_bin ROW_FORMAT=DYNAMIC;
+INSERT INTO `outbox_minutes` VALUES
+(29986218,'calls',0,3),
+(29986218,'email',1,3),
+(29986218,'events',0,3),
+(29986218,'invoices',0,2),
+(29986218,'marks',1,0),
+(29986218,'orders',0,1),
+(29986218,'sms',0,1);
+CREATE TABLE `outbox_operations` (
+  `id` bigint(20) NOT NULL AUTO_INCREMENT,
+  `action` varchar(255) NOT NULL,
+  `actor` varchar(255) NOT NULL,
+  `selection` longtext DEFAULT NULL,
+  `state` varchar(255) NOT NULL,
+  `done` bigint(20) NOT NULL,
+  `expected` bigint(20) NOT NULL,
+  `rate` bigint(20) NOT NULL,
+  `note` varchar(255) NOT NULL,
+  `stopping` bigint(20) NOT NULL,
+  `began_at` datetime(6) DEFAULT NULL,
+  `updated_at` datetime(6) DEFAULT NULL,
+  `ended_at` datetime(6) DEFAULT NULL,
+  PRIMARY KEY (`id`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_nopad_bin ROW_FORMAT=DYNAMIC;
+CREATE TABLE `outbox_processed` (
+  `consumer` varchar(255) NOT NULL,
+  `message_id` varchar(255) NOT NULL,
+  `processed_at` datetime(6) NOT NULL,
+  `tenant_id` varchar(255) NOT NULL DEFAULT '',
+  PRIMARY KEY (`consumer`,`message_id`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_nopad_bin ROW_FORMAT=DYNAMIC;
+INSERT INTO `outbox_processed` VALUES
+('billing','message 1','2027-01-05 18:18:02.884459','');
+CREATE TABLE `outbox_workers` (
+  `owner` varchar(255) NOT NULL,
+  `topics_hash` varchar(255) NOT NULL,
+  `topics` longtext NOT NULL,
+  `version` varchar(255) NOT NULL,
+  `mode` varchar(255) NOT NULL,
+  `started_at` datetime(6) NOT NULL,
+  `seen_at` datetime(6) NOT NULL,
+  `alive_until` datetime(6) NOT NULL,
+  PRIMARY KEY (`owner`,`topics_hash`)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_nopad_bin ROW_FORMAT=DYNAMIC;
+INSERT INTO `outbox_workers` VALUES
+('(Claim)','52b87f624a800e62','[\"marks\"]','','scheduled','2027-01-05 18:18:03.029560','2027-01-05 18:18:03.029560','2027-01-05 18:34:03.029560'),
+('(Claim)','e210689b066b4fe4','[\"updates\"]','','scheduled','2027-01-05 18:18:03.071231','2027-01-05 18:18:03.071231','2027-01-05 18:34:03.071231'),
+('worker','2d3e127bb33fa508','[\"calls\",\"events\",\"invoices\"]','','scheduled','2027-01-05 18:18:02.928660','2027-01-05 18:18:02.928660','2027-01-05 18:33:02.928660'),
+('worker','39b47289727bc04c','[\"push\"]','','scheduled','2027-01-05 18:18:03.094474','2027-01-05 18:18:03.094474','2027-01-05 18:33:03.094474'),
+('worker','4d1d71de08af423f','[\"invoices\"]','','scheduled','2027-01-05 18:18:02.999638','2027-01-05 18:18:02.999638','2027-01-05 18:33:02.999638'),
+('worker','87a60013571b39dd','[\"email\",\"news\",\"orders\",\"push\",\"sms\"]','','scheduled','2027-01-05 18:18:02.831806','2027-01-05 18:18:02.831806','2027-01-05 18:33:02.831806');
