@@ -1,6 +1,9 @@
 package outbox
 
-import "gorm.io/gorm"
+import (
+	"github.com/gorm-outbox/outbox/internal/store"
+	"gorm.io/gorm"
+)
 
 // CauseFailures counts the messages that have the same cause, and names their largest tenants. In
 // JSON, tenants is beside the fields of the group.
@@ -29,14 +32,7 @@ func FailuresByCause(db *gorm.DB, f Filter) ([]CauseFailures, error) {
 
 // FailuresByCause is like the package-level [FailuresByCause] but uses the plugin's table.
 func (p Plugin) FailuresByCause(db *gorm.DB, f Filter) (causes []CauseFailures, err error) {
-	in, err := p.find(db)
-	if err != nil {
-		return nil, err
-	}
-	selection, err := in.selection(f)
-	if !selection.Unfinished() {
-		selection, err = in.failuresSelection(f)
-	}
+	in, selection, err := p.enterFailures(db, f, f.unfinished())
 	if err != nil {
 		return nil, err
 	}
@@ -50,3 +46,31 @@ func (p Plugin) FailuresByCause(db *gorm.DB, f Filter) (causes []CauseFailures, 
 	}
 	return causes, wrap("failures", err)
 }
+
+// enterFailures is enter for a function that groups the dead messages or, with waiting, the
+// unfinished ones that have failed.
+func (p Plugin) enterFailures(
+	db *gorm.DB, f Filter, waiting bool,
+) (*installation, store.Filter, error) {
+	a := access{purpose: toCount, adapt: failedOnly}
+	err := f.onlyStatuses("Failures counts rejected and failed records", Status.Dead)
+	if waiting {
+		a = access{purpose: toCount, reach: unfinishedOnly}
+		open := func(s Status) bool { return !s.Terminal() }
+		err = f.onlyStatuses("Failing counts pending and processing records", open)
+	}
+	if err != nil {
+		return nil, store.Filter{}, err
+	}
+	return p.enter(db, f, a)
+}
+
+func unfinishedOnly(_ *installation, selection store.Filter) (store.Filter, error) {
+	if selection.Statuses == nil {
+		selection.Statuses = []Status{StatusPending, StatusProcessing}
+	}
+	return selection, nil
+}
+
+// unfinished reports whether f selects only pending or processing records.
+func (f Filter) unfinished() bool { return store.Filter{Statuses: f.Statuses}.Unfinished() }

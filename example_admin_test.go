@@ -109,7 +109,7 @@ func ExampleList() {
 		return err
 	})
 
-	options := outbox.ListOptions{Filter: outbox.Filter{Topic: "email", Limit: 2}} // newest first
+	options := outbox.ListOptions{Filter: outbox.Filter{Topic: "email", Many: true, Limit: 2}} // newest first
 	for page, err := outbox.List(db, options); err == nil && len(page) > 0; page, err = outbox.List(db, options) {
 		for _, record := range page {
 			fmt.Println(record.ID, record.Type, record.Status)

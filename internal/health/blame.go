@@ -39,7 +39,7 @@ func ReadSample(db *gorm.DB, p outbox.Plugin, topic string) (*Sample, error) {
 		return s, err
 	}
 	o := outbox.ListOptions{Filter: outbox.Filter{
-		Topic: topic, IDFrom: max(0, newest[0].ID-sampleAmong), Limit: sampleSize,
+		Topic: topic, IDFrom: max(0, newest[0].ID-sampleAmong), Many: true, Limit: sampleSize,
 	}}
 	for taken := 0; taken < sampleSize; {
 		page, err := p.List(db, o)

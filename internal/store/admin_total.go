@@ -38,7 +38,7 @@ func (s *Store) eachBehind(
 ) error {
 	terms := slices.Clip(append(s.conditions(f), s.behind(f, after)...))
 	switch {
-	case f.few():
+	case f.hasUniqueIndex():
 		_, err := read(db, terms)
 		return err
 	case f.Unsent():

@@ -137,7 +137,7 @@ func checkDeadLetterFails(t *testing.T, db *gorm.DB) {
 	retain := func() []int64 {
 		_, err := outbox.ApplyRetention(t.Context(), db, outbox.Retention{Dead: time.Hour})
 		require.NoError(t, err)
-		found, err := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{Topic: topic}})
+		found, err := outbox.List(db, outbox.ListOptions{Filter: outbox.Filter{Topic: topic, Many: true}})
 		require.NoError(t, err)
 		return recordIDs(found)
 	}

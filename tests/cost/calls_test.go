@@ -46,6 +46,7 @@ func cancel(by selector) func(*world) error {
 }
 
 func list(f outbox.Filter) func(*world) error {
+	f.Many = true
 	return func(w *world) error { return ok(outbox.List(w.db, outbox.ListOptions{Filter: f})) }
 }
 

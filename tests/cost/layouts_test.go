@@ -110,6 +110,7 @@ func TestCallsForABusyKeyReadOnlyAPartOfIt(t *testing.T) {
 	pending.Statuses, first.Limit = []outbox.Status{outbox.StatusPending}, 1
 	checkLayout(t, layout{prepare: fill, entries: []entry{
 		{name: "List", call: func(w *world) error {
+			pending.Many = true
 			return some(outbox.List(w.db, outbox.ListOptions{Filter: pending}))
 		}},
 		{name: "Failing", call: func(w *world) error { return some(outbox.Failing(w.db, key)) }},

@@ -11,20 +11,16 @@ import (
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"gorm.io/datatypes"
 	"gorm.io/gorm"
 )
 
 func eraseSubject(db *gorm.DB, tenant, subject string) (done bool, err error) {
-	var ids []int64
-	err = db.Table("outbox").Where(datatypes.JSONQuery("headers").Equals(subject, "subject")).
-		Where("tenant_id = ?", tenant).Pluck("id", &ids).Error
-	if err != nil || len(ids) == 0 {
-		return err == nil, err
+	filter := outbox.Filter{TenantID: tenant, Header: outbox.Header{Name: "subject", Value: subject}}
+	if _, err := outbox.Redact(db, outbox.CancelOptions{Filter: filter}); err != nil {
+		return false, err
 	}
-	filter := outbox.Filter{TenantID: tenant, IDs: ids}
-	_, err = outbox.Redact(db, outbox.CancelOptions{Filter: filter})
-	return false, err
+	left, err := outbox.Remaining(db, filter)
+	return err == nil && left.Total() == 0, err
 }
 
 func mentions(db *gorm.DB, address string) (ids []int64, err error) {
@@ -141,16 +137,14 @@ func TestErasureBySubjectStaysInItsTenant(t *testing.T) {
 				Topic: "email", TenantID: tenant, Headers: map[string]string{"subject": "77"},
 			})
 		}
-		for last, tenant := range []string{"north", ""} {
-			for _, want := range []bool{false, true} {
-				done, err := eraseSubject(db, tenant, "77")
-				require.NoError(t, err)
-				require.Equal(t, want, done)
-			}
-			for i, r := range rig.Records(t, db) {
-				require.Equal(t, i <= last, r.RedactedAt != nil, r.TenantID)
-				require.Equal(t, i > last, r.Status == outbox.StatusPending, r.TenantID)
-			}
+		_, err := eraseSubject(db, "", "77")
+		require.ErrorContains(t, err, "several tenants")
+		done, err := eraseSubject(db, "north", "77")
+		require.NoError(t, err)
+		require.True(t, done)
+		for _, r := range rig.Records(t, db) {
+			require.Equal(t, r.TenantID == "north", r.RedactedAt != nil, r.TenantID)
+			require.Equal(t, r.TenantID != "north", r.Status == outbox.StatusPending, r.TenantID)
 		}
 	})
 }

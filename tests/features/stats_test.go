@@ -70,7 +70,7 @@ func TestStatisticsDoNotReadWithdrawnRecords(t *testing.T) {
 		require.NotContains(t, c.plans, "outbox_dead")
 
 		cancelled, err := outbox.List(db, outbox.ListOptions{
-			Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusCancelled}},
+			Filter: outbox.Filter{Statuses: []outbox.Status{outbox.StatusCancelled}, Many: true},
 		})
 		require.NoError(t, err)
 		require.Nil(t, cancelled[0].BlocksKey)

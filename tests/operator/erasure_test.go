@@ -238,6 +238,7 @@ func (s *shop) callRedact(f outbox.Filter) {
 	left, err := outbox.Remaining(s.db, f)
 	require.NoError(s, err)
 	if left.Total() > 0 {
+		f.Many = true
 		records, err := outbox.List(s.db, outbox.ListOptions{Filter: f})
 		require.NoError(s, err)
 		require.Empty(s, f.IdempotencyKey, "%+v remain", left)

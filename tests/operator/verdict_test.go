@@ -291,6 +291,7 @@ func (o pastOutbox) check(h http.Handler, topic, tenant string, p span) (verdict
 		if f.EnqueuedTo.IsZero() {
 			f.EnqueuedFrom, f.EnqueuedTo = from, to
 		}
+		f.Many = true
 		records, err := outbox.List(o.db, outbox.ListOptions{Filter: f})
 		require.NoError(o.t, err)
 		for _, record := range records {

@@ -27,6 +27,7 @@ func requireCheapDashboard(t *testing.T, r *rig.Rig, db *gorm.DB, statements *ri
 	cause := outbox.Filter{Topic: "outage", Type: "type-1", Category: "network", Code: "code-7", EndedTo: time.Now(), Many: true}
 	list := func(f outbox.Filter) func() (int64, error) {
 		return func() (int64, error) {
+			f.Many = true
 			page, err := outbox.List(db, outbox.ListOptions{Filter: f})
 			return int64(len(page)), err
 		}

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAHeaderSelectsAPersonsMessages(t *testing.T) {
+	each(t, func(r *rig) {
+		about := func(subject, recipient string) outbox.Message {
+			return outbox.Message{Topic: "email", Recipient: recipient, Headers: map[string]string{"subject": subject}}
+		}
+		r.enqueue(about("x=77", "old@example.test"), about("x=77", "new@example.test"), about("x", "bo@example.test"))
+		for _, empty := range []string{"", "subject", "subject=", "=77"} {
+			require.Contains(r, r.exits(exitUsage, "list", "--header", empty).stderr, "--header")
+		}
+		listed := r.ok("list", "--header", "subject=x=77", "--reveal", "--json")
+		require.Contains(r, listed, "old@example.test")
+		require.NotContains(r, listed, "bo@example.test")
+		require.Contains(r, r.ok("list", "--topic", "email", "--reveal", "--json"), "bo@example.test")
+
+		require.Contains(r, r.ok("redact", "--header", "subject=x=77"), "2 messages redacted")
+		require.Contains(r, r.ok("cancel", "--header", "subject=x"), "1 ")
+		require.Equal(r, map[string]int{"cancelled": 3}, r.statuses())
+		require.Contains(r, r.ok("purge", "--header", "subject=x"), "1 record purged")
+		require.NotContains(r, r.ok("operations", "--json"), "x=77")
+	})
+}
