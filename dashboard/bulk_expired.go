@@ -17,6 +17,59 @@ func (h *Handler) readExpired(r *http.Request, f outbox.Filter) (expired, error)
 	return health.LeftAsExpired(h.db.WithContext(r.Context()), h.options.Plugin, f)
 }
 
+// countExpired counts the messages of a redrive or a resend that have expired. It
+// returns zero if they cannot be counted.
+func (h *Handler) countExpired(r *http.Request, op operation) int64 {
+	f := op.selection
+	if op.Action == sendAgain {
+		f.Statuses = []outbox.Status{outbox.StatusSent}
+		f.PastExpiry, f.Limit = true, countLimit
+		n, _ := h.tryCount(r, f)
+		return n
+	}
+	left, _ := h.readExpired(r, f)
+	return left.Total()
+}
+
+// readExpiredGroups finds the expired messages among the groups of the Failures page. It reads no
+// older dead messages than the groups have, and ignores errors, because a confirmation counts them
+// again.
+func (h *Handler) readExpiredGroups(r *http.Request, f *failures, selected outbox.Filter) {
+	if len(f.Groups) > 0 {
+		dead := selected
+		dead.EndedFrom = slices.MinFunc(f.Groups, func(a, b failureGroup) int {
+			return a.First.Compare(b.First)
+		}).First
+		f.expired, _ = h.readExpired(r, dead)
+	}
+	if len(f.Failing) > 0 {
+		selected.Statuses = []outbox.Status{outbox.StatusPending}
+		f.expiredWaiting, _ = h.readExpired(r, selected)
+	}
+}
+
+// Expired counts the messages of a group that can no longer be sent.
+func (c causes) Expired(g failureGroup) (n int64) {
+	for _, page := range c.Page.Sources() {
+		all := page.Data.(failures).expiredWaiting
+		if c.Dead {
+			all = page.Data.(failures).expired
+		}
+		for _, gone := range all {
+			if g.sameCause(failureGroup{FailureGroup: gone}) {
+				n += gone.Count
+			}
+		}
+	}
+	return min(n, g.Count)
+}
+
+// AllExpired reports whether no message of a list can be sent any more.
+func (c causes) AllExpired() bool {
+	sendable := func(g failureGroup) bool { return g.Capped || c.Expired(g) < g.Count }
+	return !slices.ContainsFunc(c.Groups, sendable)
+}
+
 // Total counts the messages.
 func (e expired) Total() (n int64) {
 	for _, g := range e {

@@ -181,7 +181,7 @@ func TestManyMessagesNeedATypedNumber(t *testing.T) {
 		require.Contains(t, pageText(page), "Type 1001 to confirm")
 		require.Contains(t, pageText(page), "Over 10 min, 1.67/s")
 		form := preview(t, h, "/redrive", nil)
-		for _, typed := range []string{"", "1000", "1,001"} {
+		for _, typed := range []string{"", "1000", "10,01"} {
 			form.Set("typed", typed)
 			w := request(h, http.MethodPost, "/redrive", form)
 			require.Equal(t, http.StatusBadRequest, w.Code)

@@ -57,7 +57,7 @@ func TestAStoredNameKeepsItsSpaces(t *testing.T) {
 func TestARateIsShownAsItWasEntered(t *testing.T) {
 	h, _ := open(t, Options{})
 	form := url.Values{"topic": {"email"}, "tenant": {"acme"}}
-	for entered, shown := range map[string]string{"2": "2/min", "1": "1/min", "0.5": "30/h", "100": "1.67/s"} {
+	for entered, shown := range map[string]string{"2": "2/min", "1": "1/min", "0.5": "30/h", "100": "100/min"} {
 		form.Set("per_minute", entered)
 		require.Contains(t, pageText(get(t, h, postForm(t, h, "/rate", form))), shown)
 		page := request(h, http.MethodGet, "/rate?topic=email&tenant=acme", nil).Body.String()

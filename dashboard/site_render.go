@@ -190,8 +190,12 @@ func (s *site) render(show func(r *http.Request) (view, error)) http.HandlerFunc
 // fail responds with an error, as a page or as JSON.
 func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {
 	answer := s.answerTo(r, err)
+	title := http.StatusText(answer.status)
+	if answer.status == http.StatusBadRequest {
+		title = "Nothing was changed"
+	}
 	s.show(w, r, answer.status, view{
-		Template: "error", Title: http.StatusText(answer.status),
+		Template: "error", Title: title, Status: answer.status,
 		Data: map[string]string{"error": answer.text},
 	})
 }

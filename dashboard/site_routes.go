@@ -5,6 +5,10 @@ package dashboard
 // without permission, and from another origin.
 func (h *Handler) routes() map[string]methods {
 	pause, resume := h.holdPage("pause", "Pause"), h.holdPage("resume", "Resume")
+	bulk := func(verb Verb) methods {
+		confirm := h.orList(h.confirmPage(verb), h.messagesPage)
+		return methods{get: h.render(confirm), post: h.changeOn(confirm, verb, h.begin(verb))}
+	}
 	return map[string]methods{
 		"/{$}":                   {get: h.general(h.overviewPage)},
 		"/messages":              {get: h.page(h.messagesPage)},
@@ -22,21 +26,11 @@ func (h *Handler) routes() map[string]methods {
 		"/rate": {
 			get: h.render(h.ratePage), post: h.changeOn(h.ratePage, Pause, h.setRate),
 		},
-		"/redrive": {
-			get: h.render(h.confirmPage(Redrive)), post: h.change(Redrive, h.begin(Redrive)),
-		},
-		"/send-again": {
-			get: h.render(h.confirmPage(sendAgain)), post: h.change(sendAgain, h.begin(sendAgain)),
-		},
-		"/cancel": {
-			get: h.render(h.confirmPage(Cancel)), post: h.change(Cancel, h.begin(Cancel)),
-		},
-		"/redact": {
-			get: h.render(h.confirmPage(redact)), post: h.change(redact, h.begin(redact)),
-		},
-		"/purge": {
-			get: h.render(h.confirmPage(Purge)), post: h.change(Purge, h.begin(Purge)),
-		},
+		"/redrive":                  bulk(Redrive),
+		"/send-again":               bulk(sendAgain),
+		"/cancel":                   bulk(Cancel),
+		"/redact":                   bulk(redact),
+		"/purge":                    bulk(Purge),
 		"/workers":                  {get: h.general(h.workersPage)},
 		"/release":                  {post: h.change(Redrive, h.release)},
 		"/operations":               {get: h.general(h.operationsPage)},

@@ -26,9 +26,6 @@ func suspectOf(c health.Cause, dead bool) suspect {
 	return suspect{c.Topic, c.Type, c.Category, c.Code, dead, share.Name, share.Count}
 }
 
-// Cause returns the category and the code.
-func (s suspect) Cause() string { return errorName(s.Category, s.Code) }
-
 // blame is the input of the template "blame".
 type blame struct {
 	Topic, TenantID string
@@ -76,9 +73,14 @@ func (h *Handler) readSample(ctx context.Context, topic string) (*health.Sample,
 	})
 }
 
-// diagnosis names the tenants that are responsible for a topic's problems.
+// diagnosis names the causes of a topic's problems, and the tenants that are responsible.
 type diagnosis struct {
-	suspect suspect
+	Failing  suspect // for the messages that wait for a retry
+	Rejected suspect // for those that were rejected or have expired
+
+	Rejections health.Cause  // the most frequent cause of the latter
+	Of         outbox.Filter // selects the messages with that cause
+
 	bounces bounces
 
 	symptoms symptoms
@@ -99,8 +101,8 @@ func (h *Handler) diagnose(db *gorm.DB, now *snapshot) error {
 	last := now.diagnoses
 	now.diagnoses = map[string]diagnosis{}
 	for _, stats := range now.topics {
-		t := topic{TopicStats: stats, Outage: now.outages[stats.Topic]}
-		s := symptoms{t.Fails(), t.Rejecting && !t.Outage, t.Bouncing()}
+		t := topic{TopicStats: stats}
+		s := symptoms{t.Fails(), t.Rejecting, t.Bouncing()}
 		if s == (symptoms{}) {
 			continue
 		}
@@ -116,10 +118,13 @@ func (h *Handler) diagnose(db *gorm.DB, now *snapshot) error {
 }
 
 func (d *diagnosis) read(db *gorm.DB, p outbox.Plugin, topic string, lanes []outbox.LaneState) {
-	if d.symptoms.failing || d.symptoms.rejecting {
-		if cause, err := health.MainCause(db, p, topic, d.symptoms.rejecting, lanes); err == nil {
-			d.suspect = suspectOf(cause, d.symptoms.rejecting)
-		}
+	if d.symptoms.failing {
+		cause, _ := health.WhyFailing(db, p, topic, lanes)
+		d.Failing = suspectOf(cause, false)
+	}
+	if d.symptoms.rejecting {
+		d.Rejections, d.Of, _ = health.WhyRejecting(db, p, topic)
+		d.Rejected = suspectOf(d.Rejections, true)
 	}
 	if d.symptoms.bouncing {
 		f := outbox.Filter{Topic: topic, EnqueuedFrom: time.Now().Add(-time.Hour)}
@@ -128,10 +133,8 @@ func (d *diagnosis) read(db *gorm.DB, p outbox.Plugin, topic string, lanes []out
 }
 
 // about returns the diagnosis with the topic's current counts, which may be newer.
-func (d diagnosis) about(t outbox.TopicStats) (suspect, bounces) {
-	if !d.suspect.Dead {
-		d.suspect.Count = min(d.suspect.Count, t.Failing)
-	}
+func (d diagnosis) about(t outbox.TopicStats) diagnosis {
+	d.Failing.Count = min(d.Failing.Count, t.Failing)
 	d.bounces.Topic, d.bounces.Count, d.bounces.Capped = t.Topic, t.RecentBounced, t.RecentCapped
-	return d.suspect, d.bounces
+	return d
 }

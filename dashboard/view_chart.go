@@ -24,7 +24,7 @@ func newAgeChart(samples []sample, topic string, now time.Time) ageChart {
 	for _, s := range samples {
 		c.Max = max(c.Max, s.oldest[topic])
 	}
-	top := max(c.Max, slowAfter) // a minimum scale keeps short waits from looking like peaks
+	top := max(c.Max, time.Minute) // a minimum scale keeps short waits from looking like peaks
 	var line strings.Builder
 	var before time.Time
 	for _, s := range samples {

@@ -308,7 +308,8 @@ func TestAFleetAddsUpATenant(t *testing.T) {
 	breakEndpoint(t, eu, map[string]int{"globex": 6, "acme": 1})
 	breakEndpoint(t, other, map[string]int{"globex": 2, "acme": 3})
 	require.Contains(t, pageText(get(t, fleet, "/failures")), "8 of them for globex")
-	require.Contains(t, pageText(get(t, fleet, "/")), "EU: webhook has messages that are failing with network / 503, 6 of them for globex")
+	require.Regexp(t, "EU: webhook is failing: [^;]+; most common cause: network / 503; 6 of them for globex",
+		pageText(get(t, fleet, "/")))
 }
 
 func TestManyBouncesNeedAttention(t *testing.T) {

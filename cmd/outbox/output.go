@@ -148,6 +148,7 @@ type tally struct {
 	copies   []int64           // those of them that are copies of the selected ones
 	mentions []int64           // other messages whose payload has the address of a deletion
 	expired  int64             // selected messages that a redrive has left
+	outlasts bool              // its rate makes messages due after the earliest expiry
 	err      error             // why the command stopped early, or found nothing
 }
 
@@ -161,6 +162,9 @@ func (c *call) report(t tally) error {
 	v := map[string]any{t.done: t.count, "dry_run": t.dryRun, "complete": complete && !t.more}
 	if t.left != nil {
 		v["remaining"] = t.left
+	}
+	if t.outlasts {
+		v["outlasts_expiry"] = true
 	}
 	if t.expired > 0 {
 		v["expired"] = t.expired

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
@@ -32,19 +33,18 @@ func (c *call) noteSuspects(db *gorm.DB, f outbox.Filter, lists []failuresList) 
 	}
 }
 
-// noteMainSuspect names the tenant that has most of the messages for which a topic needs attention.
-func (c *call) noteMainSuspect(db *gorm.DB, t outbox.TopicStats, outage bool) {
-	rejected := t.Rejecting && !outage
-	if c.json || !rejected && t.Failing == 0 {
+// noteMainSuspects names the tenants that have most of the messages for which a topic needs
+// attention.
+func (c *call) noteMainSuspects(db *gorm.DB, t checked) {
+	if c.json {
 		return
 	}
-	state := "waiting"
-	if rejected {
-		state = "rejected"
+	if t.Failing > 0 {
+		lanes, _ := c.plugin.Lanes(db)
+		cause, _ := health.WhyFailing(db, c.plugin, t.Topic, lanes)
+		c.noteSuspect(db, cause, "waiting")
 	}
-	lanes, _ := c.plugin.Lanes(db)
-	cause, _ := health.MainCause(db, c.plugin, t.Topic, rejected, lanes)
-	c.noteSuspect(db, cause, state)
+	c.noteSuspect(db, t.rejections, "rejected or expired")
 }
 
 // noteSuspect names the tenant that has most of a cause. It advises a pause only if the other
@@ -59,8 +59,8 @@ func (c *call) noteSuspect(db *gorm.DB, cause health.Cause, state string) {
 	if err == nil && sample.Blames(suspect.Name, false) {
 		advice = `; see "outbox pause --help"`
 	}
+	name := cmp.Or(strings.TrimSpace(cause.Category+" "+cause.Code), cause.Name())
 	c.note("%s: %s messages %s with %s, %d of them for %s%s",
 		clean(strings.TrimSpace(cause.Topic+" "+cause.Type)), count(cause.Count, cause.Capped),
-		state, clean(strings.TrimSpace(cause.Category+" "+cause.Code)),
-		suspect.Count, clean(suspect.Name), advice)
+		state, clean(name), suspect.Count, clean(suspect.Name), advice)
 }

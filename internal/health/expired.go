@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"gorm.io/gorm"
@@ -25,4 +26,31 @@ func LeftAsExpired(
 	f.Statuses = []outbox.Status{outbox.StatusPending}
 	waiting, err := p.Failing(db, f)
 	return append(groups, waiting...), err
+}
+
+// Expiry is the earliest time at which one of the messages of a redrive or a resend expires.
+type Expiry struct {
+	At   time.Time     // zero if none of them expires
+	Left time.Duration // from when it was read until At, by the database's clock
+}
+
+// ReadExpiry returns the earliest expiry among the messages that Redrive would send with this
+// filter or, with copies, that SendAgain would. It ignores the filter's Limit.
+func ReadExpiry(db *gorm.DB, p outbox.Plugin, f outbox.Filter, copies bool) (Expiry, error) {
+	in, err := installed(db)
+	if err != nil {
+		return Expiry{}, err
+	}
+	at, err := in.EarliestExpiry(db, p, f, copies)
+	if err != nil || at.IsZero() {
+		return Expiry{}, err
+	}
+	now, err := p.Now(db)
+	return Expiry{at, at.Sub(now)}, err
+}
+
+// OutlastedBy reports whether the last of n messages becomes due after the expiry, if perSecond of
+// them become due each second. A rate of zero makes all due at once.
+func (e Expiry) OutlastedBy(n int64, perSecond float64) bool {
+	return !e.At.IsZero() && perSecond > 0 && float64(n-1)/perSecond > e.Left.Seconds()
 }

@@ -30,11 +30,19 @@ var countedReports = []entry{
 	})},
 }
 
-// latestReports has the call behind "outbox stats --check" and the overview. Neither
+// latestReports has the calls that the command and the dashboard share. Neither
 // database reaches its limit of 100,000 records.
 var latestReports = []entry{
 	{"health.Undelivered", upTo(onePass), func(w *world) error {
 		_, _, err := health.Undelivered(w.db, outbox.Plugin{})
+		return err
+	}},
+	{"health.WhyRejecting", upTo(onePass), func(w *world) error {
+		_, _, err := health.WhyRejecting(w.db, outbox.Plugin{}, "email")
+		return err
+	}},
+	{"health.ReadExpiry", upTo(onePass), func(w *world) error {
+		_, err := health.ReadExpiry(w.db, outbox.Plugin{}, outbox.Filter{All: true}, false)
 		return err
 	}},
 }

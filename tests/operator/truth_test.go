@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/dashboard"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
@@ -120,5 +121,51 @@ func TestTheMessagesOfAPastOutageAreCalledLate(t *testing.T) {
 			WHERE id <= 40`)
 		page := admin(t, db)("/failures?last=hour&long=1", nil)
 		require.True(t, strings.Contains(page, "40 of 70 messages were late, and have been sent"), page)
+	})
+}
+
+func TestTheCommandWarnsOfARateThatOutlastsAnExpiry(t *testing.T) {
+	r := rig.New(t)
+	r.Enqueue(700, outbox.Message{Topic: "sms", ExpiresAt: time.Now().Add(time.Hour)})
+	for action, ended := range map[string]string{
+		"redrive":    "status = 'failed', dead_at = created_at, sent_at = NULL",
+		"send-again": "status = 'sent', dead_at = NULL, sent_at = created_at",
+	} {
+		r.Exec("UPDATE outbox SET " + ended)
+		run := func(args ...string) string {
+			p := command(t, r.DSN, append([]string{action, "--topic", "sms", "--dry-run"}, args...)...)
+			require.Zero(t, p.run(t), p.stderr.String())
+			return p.stdout.String() + p.stderr.String()
+		}
+		require.Contains(t, run("--rate", "0.1"), "--rate outlasts the earliest expiry")
+		require.Contains(t, run("--rate", "0.1", "--json"), `"outlasts_expiry": true`)
+		require.NotContains(t, run("--rate", "1"), "outlasts")
+		require.NotContains(t, run(), "outlasts")
+	}
+}
+
+func TestTheEarliestExpiryIsThatOfAMessageWhichIsSent(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		start := time.Now().Truncate(time.Second)
+		for i := range 6 {
+			expires := start.Add(time.Duration(i+1) * time.Hour)
+			rig.Enqueue(t, db, outbox.Message{Topic: "sms", Delay: time.Minute * 30, ExpiresAt: expires})
+		}
+		rig.Exec(t, db, "UPDATE outbox SET attempts = 1 WHERE id > 1") // the first is only scheduled
+		rig.Exec(t, db, "UPDATE outbox SET status = 'failed', dead_at = created_at WHERE id IN (2, 3, 4)")
+		rig.Exec(t, db, "UPDATE outbox SET expires_at = created_at WHERE id = 2")
+		rig.Exec(t, db, "UPDATE outbox SET cancelled_at = created_at WHERE id = 3")
+		rig.Exec(t, db, "UPDATE outbox SET status = 'sent', sent_at = created_at WHERE id = 6")
+		for status, hours := range map[outbox.Status]time.Duration{
+			outbox.StatusFailed: 4, outbox.StatusPending: 5, outbox.StatusSent: 6,
+		} {
+			f := outbox.Filter{Topic: "sms", Statuses: []outbox.Status{status}}
+			expiry, err := health.ReadExpiry(db, outbox.Plugin{}, f, status == outbox.StatusSent)
+			require.NoError(t, err)
+			require.WithinDuration(t, start.Add(hours*time.Hour), expiry.At, 0, status)
+		}
+		expiry, err := health.ReadExpiry(db, outbox.Plugin{}, outbox.Filter{Topic: "email"}, false)
+		require.NoError(t, err)
+		require.Zero(t, expiry)
 	})
 }

@@ -1,0 +1,33 @@
+package store
+
+import (
+	"database/sql"
+	"slices"
+	"time"
+
+	"gorm.io/gorm"
+)
+
+// EarliestExpiry returns the earliest expiry among the selected records that Redrive or SendAgain
+// could send, or zero if none of them expires.
+func (s *Store) EarliestExpiry(db *gorm.DB, f Filter) (earliest time.Time, err error) {
+	f.Unredacted = true
+	sendable := []condition{
+		{"expires_at > " + s.engine.now() + " AND copy_id IS NULL", nil},
+		{"(status = 'sent' OR cancelled_at IS NULL)", nil},
+		{"(status <> 'pending' OR " + s.awaitsRetry() + ")", nil},
+	}
+	err = s.eachSelected(db, f, func(terms []condition) (enough bool, err error) {
+		rows, err := s.where(session(db), slices.Concat(terms, sendable)).
+			Select("min(" + s.engine.exact("expires_at") + ")").Rows()
+		return false, scanAll(rows, err, func(rows *sql.Rows) error {
+			var at storedTime
+			err := rows.Scan(&at)
+			if !at.IsZero() && (earliest.IsZero() || at.Before(earliest)) {
+				earliest = at.UTC()
+			}
+			return err
+		})
+	})
+	return earliest, err
+}
