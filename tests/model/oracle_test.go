@@ -379,8 +379,9 @@ func (m *model) cancel(selects func(*modelRecord) bool, named bool) (n int64) {
 	for _, r := range m.records {
 		switch {
 		case !selects(r):
-		case r.status == outbox.StatusProcessing:
+		case r.status == outbox.StatusProcessing && !r.marked:
 			r.marked = true
+			n++
 		case r.status == outbox.StatusPending || r.status.Dead() && named:
 			m.end(r, outbox.StatusCancelled)
 			n++

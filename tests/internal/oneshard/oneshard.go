@@ -79,6 +79,7 @@ func Application(t *testing.T, db *gorm.DB, tenant string) {
 		return err
 	})
 	do(func(tx *gorm.DB) error { return replaceCopies(t, tx, tenant, first.MessageID) })
+	do(func(tx *gorm.DB) error { return postponeClaimed(t, tx, tenant) })
 	for _, want := range []bool{true, false} {
 		do(func(tx *gorm.DB) error {
 			ran, err := outbox.ConsumeOnceFor(tx, tenant, "credits", first.MessageID, func(tx *gorm.DB) error {
@@ -88,6 +89,23 @@ func Application(t *testing.T, db *gorm.DB, tenant string) {
 			return err
 		})
 	}
+}
+
+// postponeClaimed replaces a message that looks claimed, and repeats its request.
+func postponeClaimed(t *testing.T, tx *gorm.DB, tenant string) error {
+	old := rig.Keyed("reminder", tenant, "today")
+	old.OrderingKey, old.Replace = "booking:1", true
+	claimed, err := outbox.Enqueue(tx, old)
+	require.NoError(t, err)
+	rig.Exec(t, tx, "UPDATE outbox SET status = 'processing' WHERE id = ? AND tenant_id = ?", claimed.ID, tenant)
+	later := old
+	later.IdempotencyKey, later.ScheduledFor = "tomorrow", time.Now().Add(24*time.Hour)
+	_, err = outbox.Enqueue(tx, later)
+	require.NoError(t, err)
+	again, err := outbox.Enqueue(tx, old)
+	require.False(t, again.New)
+	require.Equal(t, outbox.StatusCancelled, again.Status)
+	return err
 }
 
 // replaceCopies enqueues two versions of a message for two topics each, as a Route would.
