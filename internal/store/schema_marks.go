@@ -60,11 +60,12 @@ func (postgres) markConversion(s *Store) change {
 	return c
 }
 
-// markConversion reads without locks. Under REPEATABLE READ, the scan would block all inserts.
+// markConversion reads without locks. Under REPEATABLE READ, the scan would block all inserts. A
+// migration tool may have begun a transaction, whose level cannot change.
 func (mysql) markConversion(s *Store) change {
 	convert := s.fill(`UPDATE {table}`+mysqlSetMark+mysqlOldMark, 0)
 	return change{statements: []string{convert}, converts: true, online: []string{
-		"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", convert,
+		"COMMIT", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", convert,
 	}}
 }
 
