@@ -95,7 +95,11 @@ func TestAProcessorNeedsTheColumnsOfTheMarks(t *testing.T) {
 func planned(t *testing.T, d database) []string {
 	steps, err := outbox.Plugin{}.MigrationPlan(d.DB)
 	require.NoError(t, err)
-	statements := strings.SplitAfter(strings.Join(steps, ""), ";\n")
+	return statementsOf(strings.Join(steps, ""))
+}
+
+func statementsOf(script string) []string {
+	statements := strings.SplitAfter(script, ";\n")
 	return statements[:len(statements)-1]
 }
 
@@ -147,5 +151,22 @@ func TestALockedMarkHoldsUpNeitherEnqueueNorTheOtherMarks(t *testing.T) {
 			require.NoError(t, outbox.Migrate(d.DB))
 			checkMarks(t, d.DB, true)
 		})
+	}
+}
+
+// A scan that locks would wait for the open transaction, and every later Enqueue would wait for it.
+func TestThePlannedConversionLocksOnlyTheMarks(t *testing.T) {
+	t.Parallel()
+	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
+		d := load(t, withOldMarks+"-"+engine)
+		steps, err := outbox.Plugin{}.MigrationPlan(d.DB)
+		require.NoError(t, err)
+		require.NoError(t, d.Use(outbox.Plugin{SkipMigrate: true}))
+		d.run(t, statementsOf(steps[0]))
+		open := rig.Begin(t, d.DB)
+		_, err = outbox.Enqueue(open, rig.Mail("uncommitted"))
+		require.NoError(t, err)
+		d.run(t, statementsOf(steps[1]))
+		require.Equal(t, 4, rig.Scalar[int](t, d.DB, "SELECT count(cancelled_at) FROM outbox"), engine)
 	}
 }
