@@ -31,25 +31,35 @@ func (h *Handler) countExpired(r *http.Request, op operation) int64 {
 	return left.Total()
 }
 
-// readExpiredGroups finds the expired messages among the groups of the Failures page. It reads no
-// older dead messages than the groups have, and ignores errors, because a confirmation counts them
-// again.
-func (h *Handler) readExpiredGroups(r *http.Request, f *failures, selected outbox.Filter) {
-	if len(f.Groups) > 0 {
-		dead := selected
+// readExpiredGroups finds the expired messages among the groups of the Failures page. That reads
+// them again, so unless the page needs exact numbers, it is done only if the sample of a group has
+// expired. It ignores errors, because a confirmation counts again.
+func (h *Handler) readExpiredGroups(r *http.Request, f *failures, of outbox.Filter, exact bool) {
+	if len(f.Groups) > 0 && (exact || h.hasExpiredSample(r, f.Groups)) {
+		dead := of
 		dead.EndedFrom = slices.MinFunc(f.Groups, func(a, b failureGroup) int {
 			return a.First.Compare(b.First)
-		}).First
+		}).First // the groups may be capped
 		f.expired, _ = h.readExpired(r, dead)
 	}
-	if len(f.Failing) > 0 {
-		selected.Statuses = []outbox.Status{outbox.StatusPending}
-		f.expiredWaiting, _ = h.readExpired(r, selected)
+	if len(f.Failing) > 0 && h.hasExpiredSample(r, f.Failing) {
+		of.Statuses = []outbox.Status{outbox.StatusPending}
+		f.expiredWaiting, _ = h.readExpired(r, of)
 	}
 }
 
-// Expired counts the messages of a group that can no longer be sent.
-func (c causes) Expired(g failureGroup) (n int64) {
+func (h *Handler) hasExpiredSample(r *http.Request, groups []failureGroup) bool {
+	samples := outbox.Filter{PastExpiry: true, Limit: 1}
+	for _, g := range groups {
+		samples.IDs = append(samples.IDs, g.SampleID)
+	}
+	n, _ := h.tryCount(r, samples)
+	return n > 0
+}
+
+// Sendable reports whether a group may have a message that has not expired.
+func (c causes) Sendable(g failureGroup) bool {
+	n := g.Count
 	for _, page := range c.Page.Sources() {
 		all := page.Data.(failures).expiredWaiting
 		if c.Dead {
@@ -57,18 +67,15 @@ func (c causes) Expired(g failureGroup) (n int64) {
 		}
 		for _, gone := range all {
 			if g.sameCause(failureGroup{FailureGroup: gone}) {
-				n += gone.Count
+				n -= gone.Count
 			}
 		}
 	}
-	return min(n, g.Count)
+	return n > 0 || g.Capped
 }
 
 // AllExpired reports whether no message of a list can be sent any more.
-func (c causes) AllExpired() bool {
-	sendable := func(g failureGroup) bool { return g.Capped || c.Expired(g) < g.Count }
-	return !slices.ContainsFunc(c.Groups, sendable)
-}
+func (c causes) AllExpired() bool { return !slices.ContainsFunc(c.Groups, c.Sendable) }
 
 // Total counts the messages.
 func (e expired) Total() (n int64) {

@@ -86,11 +86,10 @@ func TestFailuresOffersNothingForMessagesThatHaveAllExpired(t *testing.T) {
 	reject(t, db, 3)
 	enqueue(t, db, 2, outbox.Message{Topic: "sms"})
 	deliver(t, db, "sms", "w", errUnavailable)
-	exec(t, db, "UPDATE outbox SET expires_at = created_at WHERE id IN (2, 3, 4)")
+	exec(t, db, "UPDATE outbox SET expires_at = created_at WHERE id IN (2, 3, 5)")
 	page := pageText(get(t, h, "/failures"))
-	for _, text := range []string{"email · 2 expired", "sms · 1 expired", "Redrive…", "Retry now…"} {
-		require.Contains(t, page, text)
-	}
+	require.Regexp(t, "Retry now….*Redrive…", page)
+	require.NotContains(t, page, "expired")
 	exec(t, db, "UPDATE outbox SET expires_at = created_at")
 	for _, path := range []string{"/failures", "/failures?last=hour", "/failures?code=unknown_field"} {
 		page := pageText(get(t, h, path))

@@ -1,13 +1,15 @@
 package dashboard
 
+import "net/http"
+
 // routes returns the handlers of all paths. Only a POST may change something or reveal private
 // data, except that the confirmation of an erasure names its recipient. Tests call every route
 // without permission, and from another origin.
 func (h *Handler) routes() map[string]methods {
 	pause, resume := h.holdPage("pause", "Pause"), h.holdPage("resume", "Resume")
-	bulk := func(verb Verb) methods {
-		confirm := h.orList(h.confirmPage(verb), h.messagesPage)
-		return methods{get: h.render(confirm), post: h.changeOn(confirm, verb, h.begin(verb))}
+	confirm := func(verb Verb) pageFunc { return h.orList(h.confirmPage(verb), h.messagesPage) }
+	begin := func(verb Verb) http.HandlerFunc {
+		return h.changeOn(confirm(verb), verb, h.begin(verb))
 	}
 	return map[string]methods{
 		"/{$}":                   {get: h.general(h.overviewPage)},
@@ -26,11 +28,11 @@ func (h *Handler) routes() map[string]methods {
 		"/rate": {
 			get: h.render(h.ratePage), post: h.changeOn(h.ratePage, Pause, h.setRate),
 		},
-		"/redrive":                  bulk(Redrive),
-		"/send-again":               bulk(sendAgain),
-		"/cancel":                   bulk(Cancel),
-		"/redact":                   bulk(redact),
-		"/purge":                    bulk(Purge),
+		"/redrive":                  {get: h.render(confirm(Redrive)), post: begin(Redrive)},
+		"/send-again":               {get: h.render(confirm(sendAgain)), post: begin(sendAgain)},
+		"/cancel":                   {get: h.render(confirm(Cancel)), post: begin(Cancel)},
+		"/redact":                   {get: h.render(confirm(redact)), post: begin(redact)},
+		"/purge":                    {get: h.render(confirm(Purge)), post: begin(Purge)},
 		"/workers":                  {get: h.general(h.workersPage)},
 		"/release":                  {post: h.change(Redrive, h.release)},
 		"/operations":               {get: h.general(h.operationsPage)},

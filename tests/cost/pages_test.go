@@ -159,8 +159,11 @@ func id(r record) string          { return fmt.Sprint("id=", r.ID) }
 func messageID(r record) string   { return "id=" + r.MessageID }
 func recipientOf(r record) string { return fmt.Sprint("recipient_of=", r.ID) }
 
-// field matches the fields of a confirmation, with their values or with what the user must type.
-var field = regexp.MustCompile(`<input (?:type="hidden" )?name="(\w+)" (?:value|required pattern)="([^"]*)"`)
+// These match the hidden fields of a confirmation, and what the user must type.
+var (
+	field  = regexp.MustCompile(`<input type="hidden" name="(\w+)" value="([^"]*)"`)
+	toType = regexp.MustCompile(`Type (\w+) to confirm`)
+)
 
 // bulk confirms an action on one old record. What counts is the cost of the two requests, but the
 // action must finish as well, however long that takes.
@@ -181,6 +184,9 @@ func bulk(path, kind string, query func(record) string) func(*world) error {
 		form := url.Values{}
 		for _, match := range field.FindAllStringSubmatch(page.Body.String(), -1) {
 			form.Add(match[1], html.UnescapeString(match[2]))
+		}
+		if match := toType.FindStringSubmatch(page.Body.String()); match != nil {
+			form.Set("typed", match[1])
 		}
 		if err := ok(request(h, http.MethodPost, path, form.Encode())); err != nil {
 			return err
