@@ -17,7 +17,7 @@ func (s *Store) EarliestExpiry(db *gorm.DB, f Filter) (earliest time.Time, err e
 		{"(status = 'sent' OR cancelled_at IS NULL)", nil},
 		{"(status <> 'pending' OR " + s.awaitsRetry() + ")", nil},
 	}
-	err = s.eachSelected(db, f, func(terms []condition) (enough bool, err error) {
+	read := func(terms []condition) (enough bool, err error) {
 		rows, err := s.where(session(db), slices.Concat(terms, sendable)).
 			Select("min(" + s.engine.exact("expires_at") + ")").Rows()
 		return false, scanAll(rows, err, func(rows *sql.Rows) error {
@@ -28,6 +28,13 @@ func (s *Store) EarliestExpiry(db *gorm.DB, f Filter) (earliest time.Time, err e
 			}
 			return err
 		})
+	}
+	if !f.Unsent() {
+		err = s.eachSelected(db, f, read)
+		return earliest, err
+	}
+	err = s.eachFailed(session(db), f, func(part []condition) (bool, error) { // fewer to read
+		return read(slices.Concat(part, s.conditions(f)))
 	})
 	return earliest, err
 }

@@ -41,7 +41,7 @@ var latestReports = []entry{
 		_, _, err := health.WhyRejecting(w.db, outbox.Plugin{}, "email")
 		return err
 	}},
-	{"health.ReadExpiry", scans(unsent), func(w *world) error {
+	{"health.ReadExpiry", scans(dead), func(w *world) error {
 		_, err := health.ReadExpiry(w.db, outbox.Plugin{}, outbox.Filter{All: true}, false)
 		return err
 	}},
