@@ -89,7 +89,7 @@ func TestTheDashboardSaysWhatHasHappened(t *testing.T) {
 		rig.Exec(t, db, "INSERT INTO outbox_minutes (minute, topic, sent, failed) VALUES (?, 'email', 0, 8)",
 			time.Now().Unix()/60)
 		visit := admin(t, db)
-		require.Contains(t, visit("/", nil), "6 messages failed for good in the last hour; most common cause: network / 503")
+		require.Regexp(t, "6 messages failed for good in the last hour; most common cause: <a [^>]+>network / 503", visit("/", nil))
 		require.Contains(t, visit("/redrive?id=7", nil), "Retry now…")
 		require.Contains(t, visit("/purge?with_dead=1", nil), "finished over 30 d ago")
 
