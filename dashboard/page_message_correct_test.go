@@ -137,3 +137,42 @@ func TestACorrectionNeedsItsVerbAndReveal(t *testing.T) {
 		require.Equal(t, mistyped.Recipient, revealed(t, db, 1).Recipient)
 	}
 }
+
+func TestACorrectionKeepsTheKindOfTheRecipient(t *testing.T) {
+	for _, c := range []struct{ old, corrected, problem string }{
+		{"+14155550199", "4155550100", "with its country code"},
+		{"14155550199", "ana@example.com", "Enter one phone number"},
+		{"https://shop.invalid/hooks", "not a url", "Enter one URL"},
+	} {
+		h, db := open(t, Options{Reveal: revealAll})
+		enqueue(t, db, 1, outbox.Message{Topic: "any", Recipient: c.old})
+		w := request(h, http.MethodPost, correctPath, correctionTo(t, db, c.corrected), "Accept", "application/json")
+		require.Equal(t, http.StatusBadRequest, w.Code)
+		require.Contains(t, decode(t, w)["error"], c.problem)
+		require.Equal(t, c.old, revealed(t, db, 1).Recipient)
+	}
+}
+
+func TestTheJSONHasTheCopiesOfACorrection(t *testing.T) {
+	h, db := open(t, Options{Reveal: revealAll})
+	enqueue(t, db, 1, mistyped)
+	deliver(t, db, "email", "w", nil)
+	postForm(t, h, correctPath, correctionTo(t, db, "bob@gmail.com"))
+	w := request(h, http.MethodPost, "/search", url.Values{"text": {mistyped.Recipient}}, "Accept", "application/json")
+	require.Len(t, decode(t, w)["records"], 1)
+	require.Len(t, decode(t, w)["copies"], 1)
+	require.NotContains(t, w.Body.String(), "bob@")
+	require.Equal(t, []any{2.0}, getJSON(t, h, "/redact?recipient_of=1")["spared"])
+	require.Equal(t, 1.0, getJSON(t, h, "/redact?id=1")["other_addresses"])
+}
+
+func TestAMessageShowsARevisionThatIsNotInTheLog(t *testing.T) {
+	h, db := open(t, Options{})
+	enqueue(t, db, 1, mistyped)
+	require.NotContains(t, pageText(get(t, h, "/messages/1")), "correction")
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Revise(tx, 1, outbox.Revision{Payload: 2})
+		return err
+	}))
+	require.Contains(t, pageText(get(t, h, "/messages/1")), "A correction changed its recipient or payload.")
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
 )
 
@@ -42,6 +43,30 @@ func (c *call) copiesOf(db *gorm.DB, f outbox.Filter) (copies []int64, err error
 		copies = append(copies, withContent(linked)...)
 	}
 	return copies, nil
+}
+
+// withOthers runs a deletion. It adds the copies that the deletion has spared, and says how many
+// of the deleted messages had another recipient.
+func (c *call) withOthers(db *gorm.DB, deletion func(db *gorm.DB) tally) tally {
+	ctx, others := store.WatchOthers(db.Statement.Context)
+	t := deletion(db.WithContext(ctx))
+	if t.spared = others.Spared; t.err != nil {
+		return t
+	}
+	if others.Erased > 0 {
+		c.note("this includes messages to other addresses, linked by send-again: %d", others.Erased)
+	}
+	if t.dryRun && len(t.spared) > 0 {
+		c.note("%s", whySpared(t.spared))
+	}
+	return t
+}
+
+// whySpared says what to do about the copies that an erasure by recipient leaves.
+func whySpared(ids []int64) string {
+	return "copies that are still to be sent to another address are spared, because somebody " +
+		"else may be waiting for them, and a second run cannot find them; if they are for the " +
+		"same person, redact them: --id " + joinIDs(ids)
 }
 
 // copySuffix is what a route appends to the idempotency key of a copy.

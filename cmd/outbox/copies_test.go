@@ -85,3 +85,43 @@ func TestReviseOfASentMessageNamesSendAgain(t *testing.T) {
 		require.Contains(r, got.stderr, "outbox send-again --id 1 --recipient")
 	})
 }
+
+// misdirect sends a message to jon@ as record 1, and enqueues its copy for john@ as record 2.
+func (r *rig) misdirect() {
+	r.change(sent(), r.enqueue(outbox.Message{Topic: "email", Recipient: "jon@example.com", IdempotencyKey: "order:48213"})...)
+	r.ok("send-again", "--id", "1", "--recipient", "john@example.com")
+}
+
+func TestAnErasureListsTheCopyThatItSpares(t *testing.T) {
+	for _, command := range []string{"redact", "purge"} {
+		each(t, func(r *rig) {
+			r.misdirect()
+			require.Contains(r, r.exits(0, command, "--recipient", "jon@example.com", "--dry-run").stderr, "--id 2")
+			got := r.exits(4, command, "--recipient", "jon@example.com", "--json")
+			require.Contains(r, got.stderr, "are spared")
+			result := decode[map[string]any](r.T, got.stdout)
+			require.Equal(r, []any{2.0}, result["spared"])
+			require.Equal(r, map[string]any{"sending": 0.0, "pending": 0.0, "ended": 0.0}, result["remaining"])
+			require.Equal(r, []int64{2}, r.deliver("email"))
+		})
+	}
+}
+
+func TestASearchAndAnErasureMentionTheCopy(t *testing.T) {
+	each(t, func(r *rig) {
+		r.misdirect()
+		require.Contains(r, r.exits(0, "search", "48213").stderr, "outbox explain 2")
+		require.Contains(r, r.exits(0, "redact", "--id", "1").stderr, "other addresses, linked by send-again: 1")
+	})
+}
+
+func TestACorrectionMustKeepTheKindOfTheRecipient(t *testing.T) {
+	each(t, func(r *rig) {
+		m := outbox.Message{Topic: "sms", Recipient: "+14155550199"}
+		r.change(sent(), r.enqueue(m, m)[1])
+		for command, id := range map[string]string{"revise": "1", "send-again": "2"} {
+			require.Contains(r, r.exits(exitUsage, command, "--id", id, "--recipient", "4155550100").stderr, "country code")
+			r.ok(command, "--id", id, "--recipient", "+14155550100")
+		}
+	})
+}

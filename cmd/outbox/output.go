@@ -146,6 +146,7 @@ type tally struct {
 	more     bool              // the count of a dry run has stopped at its limit
 	left     *outbox.Remainder // selected messages that a deletion has left; nil: not counted
 	copies   []int64           // those of them that are copies of the selected ones
+	spared   []int64           // unfinished copies to other addresses, which are not among them
 	mentions []int64           // other messages whose payload has the address of a deletion
 	expired  int64             // selected messages that a redrive has left
 	outlasts bool              // its rate makes messages due after the earliest expiry
@@ -172,6 +173,9 @@ func (c *call) report(t tally) error {
 	if len(t.copies) > 0 {
 		v["copies"] = t.copies
 	}
+	if len(t.spared) > 0 {
+		v["spared"] = t.spared
+	}
 	if len(t.mentions) > 0 {
 		v["mentions"] = t.mentions
 	}
@@ -191,6 +195,9 @@ func (t tally) whyIncomplete() string {
 	var reasons []string
 	if t.left != nil && t.left.Total() > 0 {
 		reasons = append(reasons, whyRemaining(*t.left, t.copies))
+	}
+	if len(t.spared) > 0 && t.left != nil {
+		reasons = append(reasons, whySpared(t.spared))
 	}
 	if len(t.mentions) > 0 && !t.dryRun {
 		reasons = append(reasons, whyMentioned(t.mentions))

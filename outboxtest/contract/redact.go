@@ -2,6 +2,7 @@ package contract
 
 import (
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
@@ -95,20 +96,45 @@ func checkRedactCopiesAndKeys(t *testing.T, db *gorm.DB) {
 	require.Zero(t, once(t, db, configure(outboxtest.NewRecorder())).Claimed)
 }
 
-// checkRedactCopyInFlight erases an address whose message is being sent again to another one. Only
-// the original leads to that copy.
+// checkRedactCopyInFlight erases an address whose message is being sent again to it. The filter
+// selects only the original, which alone leads to that copy.
 func checkRedactCopyInFlight(t *testing.T, db *gorm.DB) {
-	install(t, db)
-	o := outbox.CancelOptions{Filter: outbox.Filter{Recipient: "ana@example.com"}}
-	enqueue(t, db, outbox.Message{Topic: topic, Recipient: o.Filter.Recipient})
-	once(t, db, configure(outboxtest.NewRecorder()))
-	must(outbox.SendAgain(db, outbox.RedriveOptions{Filter: o.Filter, NewRecipient: "ana@example.org"}))(t)
-	copied := records(t, db)[1].ID
+	o, copied := sendAgainTo(t, db, "Ana <ANA@example.com>")
+	o.Filter.Statuses = []outbox.Status{outbox.StatusSent}
 	change(t, db, values{"status": "processing"}, copied)
 	require.Zero(t, must(outbox.Redact(db, o))(t))
 	require.Equal(t, outbox.Remainder{Sending: 1, Ended: 1}, must(outbox.Remaining(db, o.Filter))(t))
 	change(t, db, values{"status": "pending"}, copied)
 	require.EqualValues(t, 2, must(outbox.Redact(db, o))(t))
+}
+
+// checkRedactSparesCorrection erases a stranger, who has got a customer's message by mistake.
+func checkRedactSparesCorrection(t *testing.T, db *gorm.DB) {
+	o, copied := sendAgainTo(t, db, "anna@example.com")
+	for _, status := range []string{"processing", "pending"} {
+		change(t, db, values{"status": status}, copied)
+		require.Equal(t, outbox.Remainder{Ended: 1}, must(outbox.Remaining(db, o.Filter))(t))
+	}
+	purge := outbox.PurgeOptions{Filter: o.Filter, Before: time.Now().Add(time.Hour), DryRun: true}
+	require.EqualValues(t, 1, must(outbox.Purge(db, purge))(t))
+	byID := outbox.CancelOptions{Filter: outbox.Filter{IDs: []int64{records(t, db)[0].ID}}, DryRun: true}
+	require.EqualValues(t, 2, must(outbox.Redact(db, byID))(t))
+
+	require.EqualValues(t, 1, must(outbox.Redact(db, o))(t))
+	require.Zero(t, must(outbox.Remaining(db, o.Filter))(t))
+	require.EqualValues(t, 1, once(t, db, configure(outboxtest.NewRecorder())).Sent)
+	require.Equal(t, "anna@example.com", records(t, db)[1].Recipient)
+}
+
+// sendAgainTo sends a message to ana@example.com, and enqueues a copy for recipient. It returns the
+// options that erase the first address, and the ID of the copy.
+func sendAgainTo(t *testing.T, db *gorm.DB, recipient string) (outbox.CancelOptions, int64) {
+	install(t, db)
+	f := outbox.Filter{Recipient: "ana@example.com"}
+	enqueue(t, db, outbox.Message{Topic: topic, Recipient: f.Recipient})
+	once(t, db, configure(outboxtest.NewRecorder()))
+	must(outbox.SendAgain(db, outbox.RedriveOptions{Filter: f, NewRecipient: recipient}))(t)
+	return outbox.CancelOptions{Filter: f}, records(t, db)[1].ID
 }
 
 func checkRedactLocked(t *testing.T, db *gorm.DB) {

@@ -213,3 +213,32 @@ func drillDeadProcessor(r *rig.Rig, page *browser.Page, home string) {
 	require.Contains(page, page.Text(".attention"), "No processor has served push since")
 	page.Screenshot("overview-unserved")
 }
+
+// hang starts an attempt on the only due message of a topic. finish ends it with a result, and waits
+// until that has been recorded.
+func hang(r *rig.Rig, topic string) (finish func(result error)) {
+	started, results, done := make(chan struct{}), make(chan error), make(chan struct{})
+	transport := outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+		close(started)
+		select {
+		case err := <-results:
+			return "", err
+		case <-r.Context().Done():
+			return "", r.Context().Err()
+		}
+	})
+	p := r.Processor(r.DB, outbox.ProcessorConfig{
+		Lease:  10 * time.Minute,
+		Topics: map[string]outbox.TopicConfig{topic: {Transport: transport, Timeout: 5 * time.Minute}},
+	})
+	go func() {
+		defer close(done)
+		p.ProcessAll(r.Context())
+	}()
+	r.Cleanup(func() { <-done })
+	<-started
+	return func(result error) {
+		results <- result
+		<-done
+	}
+}

@@ -1,0 +1,55 @@
+package address
+
+import (
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// number matches what people write as a phone number, even if it is not a valid one.
+var number = regexp.MustCompile(`^\+?[ ()./-]*\d[\d ()./-]*$`)
+
+// Expected describes the recipient that may replace old, such as "one email address". It returns ""
+// if corrected is such a recipient. Only a transport knows what is valid, so the old recipient
+// decides: an email address, a number and a URL must each be replaced by another. Anything may
+// replace a recipient of no known kind, which includes most malformed ones.
+func Expected(old, corrected string) string {
+	_, wasEmail := intendedMailbox(old)
+	_, isEmail := Mailbox(corrected)
+	scheme, _, wasURL := strings.Cut(strings.TrimFunc(old, blank), "://")
+	switch {
+	case wasURL && !isURL(corrected, scheme):
+		return "one URL, such as https://example.com/hooks"
+	case wasEmail && !isEmail:
+		return "one email address, such as ana@example.com"
+	case number.MatchString(plain(old)) && !mayReplaceNumber(old, corrected):
+		return "one phone number with its country code, such as +14155550100"
+	}
+	return ""
+}
+
+// isURL reports whether text is an absolute URL for HTTP, or with the given scheme.
+func isURL(text, scheme string) bool {
+	u, err := url.Parse(text)
+	return err == nil && u.Hostname() != "" && !strings.ContainsFunc(text, blank) &&
+		(u.Scheme == "https" || u.Scheme == "http" || strings.EqualFold(u.Scheme, scheme))
+}
+
+// mayReplaceNumber reports whether corrected is a number that has not lost the country code of old.
+// Only a plus sign shows that a number has one. If neither has that sign, they may also be the IDs
+// of users, so corrected only must not be shorter.
+func mayReplaceNumber(old, corrected string) bool {
+	was, wasPhone := Phone(old)
+	is, isPhone := Phone(corrected)
+	switch {
+	case IsFloat(corrected):
+		return false
+	case HasPlus(corrected):
+		return isPhone
+	case HasPlus(old):
+		return false
+	case wasPhone:
+		return len(is) >= len(was)
+	}
+	return number.MatchString(plain(corrected))
+}
