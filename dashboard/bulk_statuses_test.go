@@ -20,9 +20,9 @@ func putInFlight(t *testing.T, db *gorm.DB, id int64) {
 func TestAnActionOnAListTakesTheStatusesToWhichItApplies(t *testing.T) {
 	for _, c := range []struct{ action, query, status, result string }{
 		{"/redrive", "status=pending&status=processing", "pending", "2 of 2 messages have become due"},
-		{"/cancel", "status=pending&status=processing", "pending", "2 of 3 messages have been cancelled"},
+		{"/cancel", "status=pending&status=processing", "pending", "3 of 3 messages have been cancelled. An attempt"},
 		{"/redrive", "status=rejected&status=expired", "rejected", "3 of 3 messages have become pending"},
-		{"/cancel", "status=pending&status=sent", "pending", "2 of 3 messages have been cancelled"},
+		{"/cancel", "status=pending&status=sent", "pending", "3 of 3 messages have been cancelled. An attempt"},
 		{"/purge", "status=pending&status=expired&ended_to=2999-01-01T00:00&tab=0", "expired", "The message has been deleted"},
 	} {
 		withoutHurry(t, func(t *testing.T) {
