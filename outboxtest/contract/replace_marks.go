@@ -71,6 +71,35 @@ func checkReplaceDead(t *testing.T, db *gorm.DB) {
 	require.EqualValues(t, 2, topicStats(t, db).Rejected, "the alerts see them")
 }
 
+func checkReplaceMarksDue(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	debounced := func(version int) outbox.Message {
+		m := update("price", version)
+		m.Delay = time.Hour
+		return m
+	}
+	id := enqueue(t, db, debounced(100))[0].ID
+	outboxtest.Elapse(t, db, time.Hour)
+	enqueue(t, db, debounced(110))
+	require.NotNil(t, record(t, db, id).ReplacedAt)
+
+	var claimed []outbox.ClaimedMessage
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.Enqueue(tx, debounced(120))
+		if db.Name() != "sqlite" { // which has only one writer
+			claimed = pull(t, db, 1)
+			require.Len(t, claimed, 1, "only the first update locks the due message")
+		}
+		return err
+	}))
+	claimed = append(claimed, pull(t, db, 1)...)
+	require.Equal(t, id, claimed[0].ID)
+	require.Equal(t, outbox.StatusRejected, must(outbox.Fail(db, claimed[0].Token, errReject))(t))
+	outboxtest.Elapse(t, db, time.Hour)
+	require.Equal(t, []string{"120"}, versions(deliverAll(t, db)))
+	require.Zero(t, redriven(t, db, outbox.Filter{All: true}))
+}
+
 func checkReplaceBlocking(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	id := enqueue(t, db, update("price", 100))[0].ID
