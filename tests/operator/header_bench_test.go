@@ -2,10 +2,12 @@ package operator
 
 import (
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
 
+	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
@@ -14,9 +16,14 @@ import (
 
 // BenchmarkHeader selects the five messages of one customer among many that wait.
 func BenchmarkHeader(b *testing.B) {
-	for _, engine := range rig.Engines {
-		b.Run(engine.Name, func(b *testing.B) {
-			db := engine.Open(b, gorm.Config{})
+	for engine, dialector := range map[string]func(testing.TB) gorm.Dialector{
+		"postgres": rig.Postgres, "mysql": rig.MySQL, "mariadb": rig.MariaDB,
+		"sqlite": func(t testing.TB) gorm.Dialector {
+			return sqlite.Open(rig.SQLiteDSN(filepath.Join(t.TempDir(), "app.db")))
+		},
+	} {
+		b.Run(engine, func(b *testing.B) {
+			db := rig.OpenGorm(b, dialector(b), gorm.Config{})
 			require.NoError(b, db.Use(outbox.Plugin{}))
 			have := 0
 			for _, waiting := range []int{10_000, 100_000} {
