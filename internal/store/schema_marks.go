@@ -19,7 +19,7 @@ import (
 func (s *Store) mayHaveOldMarks(t table, has catalogue) bool {
 	_, base := s.split()
 	current := has["index "+base+deadKeysIndex]
-	if _, ok := s.engine.(mysql); ok {
+	if s.onMySQL() {
 		current = has["index "+base+failedKeysIndex] && !has["outdated "+base+failedKeysIndex]
 	}
 	return t.hasRecords() && !current
@@ -72,10 +72,12 @@ func (mysql) markConversion(s *Store) change {
 // hasOldMark selects the records that the conversion changes.
 var hasOldMark = define[none]("hasOldMark", texts{postgres: postgresOldMark, mysql: mysqlOldMark})
 
-// convertListed converts the marks of the records, and returns no rows.
+// convertListed converts the marks of the records, and returns no rows. Its comment lets each shard
+// of Vitess commit by itself.
 var convertListed = define[recordsParams]("convertListed", texts{
 	postgres: `UPDATE {table}` + postgresSetMark + `@records AND ` + postgresOldMark,
-	mysql:    `UPDATE {table} FORCE INDEX (PRIMARY)` + mysqlSetMark + `@records AND ` + mysqlOldMark,
+	mysql: `UPDATE /*vt+ MULTI_SHARD_AUTOCOMMIT=1 */ {table} FORCE INDEX (PRIMARY)` + mysqlSetMark +
+		`@records AND ` + mysqlOldMark,
 })
 
 // convertBeforeIndexes adds the columns of the records and converts their marks, if that is among
@@ -117,13 +119,7 @@ func (s *Store) convertUnlocked(db *gorm.DB, ids []int64) (locked []int64, err e
 	for part := range slices.Chunk(ids, DefaultChunk) {
 		var found []int64
 		old := []condition{s.withIDs(part), {hasOldMark.text(s), nil}}
-		err := s.engine.chunk(db, func(db *gorm.DB) error {
-			free, err := s.engine.lock(s, s.where(db, old))
-			if err != nil || len(free) == 0 {
-				return err
-			}
-			return convertListed.exec(s, db, recordsParams{s.withIDs(free)}).Error
-		})
+		err := s.convertPart(db, part, old)
 		if err == nil {
 			err = s.where(db, old).Pluck("id", &found).Error
 		}
@@ -133,6 +129,21 @@ func (s *Store) convertUnlocked(db *gorm.DB, ids []int64) (locked []int64, err e
 		locked = append(locked, found...)
 	}
 	return locked, nil
+}
+
+// convertPart converts the marks of those records that match old and are not locked. On all shards
+// of Vitess it waits for locks instead, because an application's transaction may use only one.
+func (s *Store) convertPart(db *gorm.DB, ids []int64, old []condition) error {
+	if s.sharded {
+		return convertListed.exec(s, db, recordsParams{s.withIDs(ids)}).Error
+	}
+	return s.engine.chunk(db, func(db *gorm.DB) error {
+		free, err := s.engine.lock(s, s.where(db, old))
+		if err != nil || len(free) == 0 {
+			return err
+		}
+		return convertListed.exec(s, db, recordsParams{s.withIDs(free)}).Error
+	})
 }
 
 // scanChunk is the number of records that findOldMarks reads in one statement.

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -128,6 +129,29 @@ func TestAFleetDeliversOnEachShard(t *testing.T) {
 	require.NoError(t, <-ended)
 	require.Equal(t, 100, rig.Scalar[int](t, db, "SELECT count(*) FROM outbox WHERE status = 'sent'"))
 	require.Len(t, mail.Deliveries(), 100, "each message is sent once")
+}
+
+// The table is too large for an ordinary index build on PostgreSQL, which must not matter here.
+func TestALargeShardedTableIsUpgraded(t *testing.T) {
+	shop := newShop(t)
+	for _, tenant := range tenants {
+		m := outbox.Message{Topic: "email", TenantID: tenant}
+		rig.Enqueue(t, shop, slices.Repeat([]outbox.Message{m}, 2600)...)
+	}
+	db := open(t, "shop", "&interpolateParams=true")
+	rig.Exec(t, db, "UPDATE outbox SET status = 'sent', sent_at = created_at, "+
+		"expires_at = '1227-01-05 00:00:00' WHERE id % 100 = 0")
+	rig.Exec(t, db, "ALTER TABLE outbox DROP COLUMN cancelled_at, DROP COLUMN replaced_at")
+
+	application := open(t, "shop", "&interpolateParams=true"+oneShard)
+	require.NoError(t, application.Use(outbox.Plugin{}))
+	steps, err := outbox.MigrationPlan(application)
+	require.NoError(t, err)
+	require.Empty(t, steps)
+	sent := rig.Scalar[int](t, db, "SELECT count(*) FROM outbox WHERE status = 'sent'")
+	require.NotZero(t, sent)
+	require.Equal(t, sent, rig.Scalar[int](t, db,
+		"SELECT count(*) FROM outbox WHERE cancelled_at IS NOT NULL AND expires_at = '2027-01-05 00:00:00'"))
 }
 
 func TestWhatCannotWorkIsRefused(t *testing.T) {
