@@ -131,6 +131,8 @@ func statusesFor(column, value string) []string {
 	switch {
 	case column == "sent_at", column == "dead_at":
 		return []string{"pending"}
+	case column == "cancelled_at":
+		return []string{"cancelled"}
 	case future && (column == "due_at" || column == "leased_until"):
 		return []string{"sent", "pending"}
 	case column == "due_at" && (value == "0" || strings.HasPrefix(value, "'0000")):
