@@ -32,22 +32,25 @@ func (in *installation) checkTable(db *gorm.DB) error {
 	return in.checkDatabase(db, store.BeforeMigration, slog.Default())
 }
 
-// checkDatabase logs what would hinder deliveries, and returns an error for the first finding that
-// rules them out. A process may start while the database is down, so no answer is no error.
-func (in *installation) checkDatabase(db *gorm.DB, at store.Moment, log *slog.Logger) (err error) {
+// checkDatabase logs what would hinder deliveries, and returns an error for the gravest finding
+// that rules them out. A process may start while the database is down, so no answer is no error.
+func (in *installation) checkDatabase(db *gorm.DB, at store.Moment, log *slog.Logger) error {
 	findings, _ := in.store.Check(contextOf(db), db, at)
+	var gravest store.Finding
 	for _, f := range findings {
-		switch {
-		case f.Kind == store.Obstacle:
+		if f.Kind == store.Obstacle {
 			log.Warn("outbox: database misconfigured", "table", in.plugin.Table, "reason", f.Text)
-		case err != nil:
-		case f.Kind == store.Incomplete:
-			err = check.Because(ErrNotInstalled, "table %s %s", in.plugin.Table, f.Text)
-		default:
-			err = check.Invalid("plugin %s: %s", in.plugin.Name(), f.Text)
+		} else if f.Kind > gravest.Kind {
+			gravest = f
 		}
 	}
-	return err
+	switch gravest.Kind {
+	case store.Incomplete:
+		return check.Because(ErrNotInstalled, "table %s %s", in.plugin.Table, gravest.Text)
+	case store.Unsuitable:
+		return check.Invalid("plugin %s: %s", in.plugin.Name(), gravest.Text)
+	}
+	return nil
 }
 
 // tablePrefix returns what the naming strategy puts before the name of a table. Asking for a name
