@@ -84,7 +84,7 @@ func TestFairGetsItsIndexOnALargeTable(t *testing.T) {
 	writer := d.stall(t)
 	fair := database{d.open(t, 0), d.dsn}
 	started := inBackground(func() error { return fair.Use(outbox.Plugin{Fair: true}) })
-	rig.WaitsForLock(t, d.DB)
+	d.awaitStalledBuild(t)
 	rig.Enqueue(t, d.DB, rig.Mail("beside the build"))
 	require.Equal(t, 1, d.sessions(t, "query LIKE 'CREATE INDEX CONCURRENTLY%outbox_fair%'"))
 	require.NoError(t, writer.Commit().Error)

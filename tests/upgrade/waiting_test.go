@@ -106,6 +106,14 @@ func (d database) stall(t *testing.T) *gorm.DB {
 	return writer
 }
 
+// awaitStalledBuild waits until a build, or the drop before it, waits for a lock. Replicas also wait
+// for each other's migrations, so not every wait is that one.
+func (d database) awaitStalledBuild(t *testing.T) {
+	rig.Await(t, "a build waits", func() bool {
+		return d.sessions(t, "wait_event_type = 'Lock' AND query LIKE '% INDEX CONCURRENTLY%'") > 0
+	})
+}
+
 // requireGivesUp waits for the error of a start, which must name the session and the remedy.
 func requireGivesUp(t *testing.T, started <-chan error, session string) (err error) {
 	select {
@@ -226,7 +234,7 @@ func takingTurns(t *testing.T, connections int) {
 	}
 	writer := d.stall(t)
 	_, first := replica()
-	rig.WaitsForLock(t, d.DB)
+	d.awaitStalledBuild(t)
 	session, second := replica()
 	rig.Await(t, "the second replica waits for its turn", func() bool {
 		return d.sessions(t, "wait_event = 'advisory'") == 1
@@ -308,7 +316,7 @@ func TestAStartThatEndsDropsItsInvalidIndex(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	db := d.open(t, 0)
 	started := inBackground(func() error { return db.WithContext(ctx).Use(outbox.Plugin{}) })
-	rig.WaitsForLock(t, d.DB)
+	d.awaitStalledBuild(t)
 	_, session := d.report(t, "orders")
 	require.NoError(t, writer.Commit().Error)
 	awaitNotices(t, session, 1)
