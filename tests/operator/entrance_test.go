@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
@@ -87,6 +88,13 @@ var entrants = append(slices.Clone(changers), []entrant{
 	{"FailuresByTenant waiting", failing, func(db *gorm.DB, f outbox.Filter) (int64, error) {
 		f.Statuses = []outbox.Status{outbox.StatusPending}
 		return length(outbox.Plugin{}.FailuresByTenant(db, f))
+	}},
+	{"EarliestExpiry", died + ", expires_at = " + future, func(db *gorm.DB, f outbox.Filter) (int64, error) {
+		expiry, err := health.ReadExpiry(db, outbox.Plugin{}, f, false) // for the dashboard and the command
+		if expiry.At.IsZero() {
+			return 0, err
+		}
+		return 1, err
 	}},
 	{"StatsByPeriod", died, func(db *gorm.DB, f outbox.Filter) (int64, error) {
 		now := time.Now()
