@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/gorm-outbox/outbox/transports/whatsapp"
 	"github.com/stretchr/testify/require"
@@ -39,6 +40,31 @@ func TestAFallbackThatARouteTurnsBackIsLogged(t *testing.T) {
 		require.Zero(t, p.ProcessAll(t.Context()).DeadLetterErrors)
 		require.Equal(t, warnings, strings.Count(log.String(), "fallback is dropped"), preferred)
 	}
+}
+
+func TestAReplacedMessageGetsNoFallback(t *testing.T) {
+	requirePrinted(t, "dead-letters", "func sendSMSInstead(")
+	db := rig.OpenSQLite(t, gorm.Config{})
+	require.NoError(t, db.Use(outbox.Plugin{}))
+	p := (&rig.Rig{TB: t}).Processor(db, outbox.ProcessorConfig{
+		Topics: map[string]outbox.TopicConfig{
+			"whatsapp": {Transport: refuse, DeadLetter: sendSMSInstead},
+		},
+	})
+	p.ProcessAll(t.Context()) // DeadLetter gets the deaths from now on
+	price := outbox.Message{Topic: "whatsapp", OrderingKey: "price", Replace: true, Payload: 100}
+	rig.Enqueue(t, db, price)
+	claimed, err := outbox.Claim(db, outbox.ClaimOptions{Topic: "whatsapp", Owner: "gateway"})
+	require.NoError(t, err)
+	price.Payload = 120
+	rig.Enqueue(t, db, price)
+	_, err = outbox.Fail(db, claimed[0].Token, &policy.Failure{Category: policy.CategoryNumber})
+	require.NoError(t, err)
+
+	require.Zero(t, p.ProcessAll(t.Context()).DeadLetterErrors)
+	var sent []string
+	require.NoError(t, db.Table("outbox").Where("topic = 'sms'").Pluck("payload", &sent).Error)
+	require.Equal(t, []string{"120"}, sent)
 }
 
 func TestAFailedUndeliveredFunctionIsLogged(t *testing.T) {
