@@ -89,8 +89,9 @@ var appTargets = []report.Target{
 	{Name: "L200: p50 in ms", Top: ref("L200", defaults, P50), AtMost: true, Floor: 5},
 	{Name: "L200: p99 in ms", Top: ref("L200", defaults, P99), AtMost: true, Floor: 20},
 	{
-		Name: "mysql-C1: ÷ raw-mysql", Top: rate("mysql-C1", defaults),
-		Bottom: rate("mysql-C1", rawMySQL), Floor: 0.7,
+		// This library stores provider IDs, which alone costs the hand-written queue 30%.
+		Name: "mysql-C1: ÷ raw-mysql-ids", Top: rate("mysql-C1", defaults),
+		Bottom: rate("mysql-C1", "raw-mysql-ids"), Floor: 0.7,
 	},
 }
 
