@@ -213,3 +213,41 @@ func TestABareModelKeepsNothingDerivedInAStructEmbeddedByATag(t *testing.T) {
 		require.Equal(t, Aggregate{ID: 1, Events: []string{"announced"}}, p.Base)
 	})
 }
+
+// carton keeps a derived field beside one that its method sets, in a struct that GORM ignores.
+type carton struct {
+	ID     int64
+	Email  string
+	Status string
+	View   struct {
+		Label     string
+		Announced bool
+	} `gorm:"-"`
+}
+
+func (c *carton) AfterFind(*gorm.DB) error {
+	c.View.Label = "<" + c.Email + ">"
+	return nil
+}
+
+func (c *carton) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	c.View.Announced = true
+	return []outbox.Message{{Topic: "email", Type: c.View.Label}}, nil
+}
+
+func TestAReusedBareModelKeepsNothingDerivedInANestedStruct(t *testing.T) {
+	eachMember(t, func(t *testing.T, db *gorm.DB, _ *member) {
+		require.NoError(t, db.AutoMigrate(&carton{}))
+		rig.Exec(t, db, "INSERT INTO cartons (id, email) VALUES (1, 'ada'), (2, 'bo')")
+		c := &carton{}
+		for _, c.ID = range []int64{1, 2} {
+			c.View.Announced = false
+			require.NoError(t, db.Model(c).Update("status", "paid").Error)
+			require.True(t, c.View.Announced)
+		}
+		var types []string
+		require.NoError(t, db.Table("outbox").Order("id").Pluck("type", &types).Error)
+		require.Equal(t, []string{"<ada>", "<bo>"}, types)
+		require.Empty(t, c.View.Label)
+	})
+}
