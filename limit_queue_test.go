@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/handback"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 )
@@ -131,5 +132,57 @@ func BenchmarkLimit(b *testing.B) {
 				b.Error(err)
 			}
 		}
+	})
+}
+
+// stalling is a message that asks a database which does not answer before a certain time.
+type stalling struct {
+	until     time.Time
+	cancelled bool
+}
+
+func (s stalling) Cancelled() bool {
+	time.Sleep(time.Until(s.until))
+	return s.cancelled
+}
+
+func TestALimitDoesNotMakeUpForAStalledDatabase(t *testing.T) {
+	for name, cancelled := range map[string]bool{"the first is sent": false, "the first is cancelled": true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPaced(t)
+			var senders sync.WaitGroup
+			for i := range 20 {
+				m := stalling{until: time.Now().Add(4 * time.Second), cancelled: cancelled && i == 1}
+				ctx := context.WithValue(t.Context(), handback.Key{}, &handback.Attempt{Message: m})
+				senders.Go(func() { _, _ = p.Send(ctx, outbox.Delivery{}) })
+				synctest.Wait()
+			}
+			senders.Wait()
+			require.Len(t, p.calls, map[bool]int{false: 20, true: 19}[cancelled], name)
+			for i := 2; i < len(p.calls); i++ {
+				require.Equal(t, time.Second, p.calls[i].Sub(p.calls[i-1]), "%s: call %d", name, i)
+			}
+		})
+	}
+}
+
+// slow is a message that asks a database which takes 10 ms for every answer.
+type slow struct{}
+
+func (slow) Cancelled() bool {
+	time.Sleep(10 * time.Millisecond)
+	return false
+}
+
+func TestSlightDelaysDoNotLowerTheRateOfALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPaced(t)
+		ctx := context.WithValue(t.Context(), handback.Key{}, &handback.Attempt{Message: slow{}})
+		var senders sync.WaitGroup
+		for range 10 {
+			senders.Go(func() { _, _ = p.Send(ctx, outbox.Delivery{}) })
+		}
+		senders.Wait()
+		require.Equal(t, 9*time.Second+10*time.Millisecond, p.calls[9].Sub(p.calls[0]))
 	})
 }
