@@ -2,12 +2,14 @@ package contract
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
+	"github.com/gorm-outbox/outbox/policy"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -69,6 +71,51 @@ func checkReplaceDead(t *testing.T, db *gorm.DB) {
 	require.Equal(t, []string{"120", "120"}, versions(rec.Deliveries()))
 	require.ElementsMatch(t, []int64{dead, inFlight}, letters)
 	require.EqualValues(t, 2, topicStats(t, db).Rejected, "the alerts see them")
+}
+
+func checkReplaceWaiting(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	keyed := enqueue(t, db, keyedUpdate("keyed", 100))[0]
+	plain := enqueue(t, db, update("plain", 100))[0]
+	enqueue(t, db, keyedUpdate("keyed", 120), update("plain", 120))
+	require.Equal(t, []string{"120", "120"}, versions(deliverAll(t, db)))
+
+	for _, f := range []outbox.Filter{
+		{IDs: []int64{keyed.ID, plain.ID}}, {IdempotencyKey: "keyed100"}, {MessageID: keyed.MessageID},
+		{Code: "replaced", Many: true}, {Category: string(policy.CategorySuppressed), Many: true},
+	} {
+		require.Zero(t, redriven(t, db, f), "%+v", f)
+	}
+	for id, status := range map[int64]outbox.Status{
+		keyed.ID: outbox.StatusRejected, plain.ID: outbox.StatusCancelled,
+	} {
+		require.False(t, revise(t, db, id, outbox.Revision{Payload: 101}), status)
+		cancelSome(t, db, outbox.Filter{IDs: []int64{id}}, 0)
+		r := must(outbox.Get(db, id, outbox.GetOptions{}))(t)
+		require.Equal(t, status, r.Status)
+		require.Nil(t, r.CancelledAt, status)
+		require.NotNil(t, r.ReplacedAt, status)
+		require.Equal(t, fmt.Sprintf("Record %d of topic %s was replaced by a newer message at %s.",
+			id, topic, r.ReplacedAt.UTC().Format(time.RFC3339)), must(outbox.Explain(db, id))(t))
+	}
+	require.False(t, enqueue(t, db, keyedUpdate("keyed", 100))[0].New, "it keeps its key")
+	require.Empty(t, deliverAll(t, db))
+}
+
+func checkReplaceSentAgain(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	old := enqueue(t, db, update("price", 100))[0].ID
+	claimed := pull(t, db, 1)[0]
+	latest := enqueue(t, db, update("price", 120))[0].ID
+	require.NoError(t, outbox.Complete(db, claimed.Token, ""))
+	require.Equal(t, []string{"120"}, versions(deliverAll(t, db)))
+
+	o := outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{old, latest}}, DryRun: true}
+	require.EqualValues(t, 1, must(outbox.SendAgain(db, o))(t))
+	o.DryRun = false
+	require.EqualValues(t, 1, must(outbox.SendAgain(db, o))(t))
+	require.Equal(t, []string{"120"}, versions(deliverAll(t, db)))
+	require.Contains(t, must(outbox.Explain(db, old))(t), "it was replaced by a newer message")
 }
 
 func checkReplaceMarksDue(t *testing.T, db *gorm.DB) {
