@@ -213,15 +213,65 @@ func TestAnEmptyValueDoesNotWidenAList(t *testing.T) {
 	})
 }
 
+// takeNoFilter lists the entrants that need an ID, or that select only by a period and a tenant.
+var takeNoFilter = []string{"Get", "Explain", "Revise", "Search for a text", "StatsByPeriod"}
+
+// onlyCount lists the entrants that return numbers, groups or a time, but no record.
+var onlyCount = []string{
+	"Count", "Remaining", "Failing", "Failures", "FailuresByCause", "FailuresByTenant",
+	"FailuresByTenant waiting", "EarliestExpiry",
+}
+
+func TestNoFunctionReturnsRecordsForAnEmptyValue(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		for _, e := range entrants {
+			if slices.Contains(takeNoFilter, e.name) || slices.Contains(onlyCount, e.name) {
+				continue
+			}
+			t.Run(e.name, func(t *testing.T) {
+				x := changeTest{t, e, db}
+				x.given(reminder("acme", "1"), reminder("acme", "2"), reminder("globex", "3"))
+				x.refuses(db, outbox.Filter{TenantID: "acme", Recipient: ""}, "set Many")
+				x.refuses(db, outbox.Filter{Topic: "email", IdempotencyKey: "", OrderingKey: ""}, "set Many")
+				x.changes(db, outbox.Filter{TenantID: "acme", Many: true}, 2)
+			})
+		}
+	})
+}
+
+func TestOnlyATextNarrowsASearch(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		rig.Enqueue(t, db, reminder("acme", "ana"), reminder("acme", "bo"), outbox.Message{Topic: "sms", TenantID: "acme"})
+		search := func(text string, words bool) (int64, error) {
+			found, err := outbox.Search(db, outbox.SearchOptions{
+				Text: text, Filter: outbox.Filter{TenantID: "acme"}, Recipients: true, Words: words, Payloads: words,
+			})
+			return length(found.Records, err)
+		}
+		for _, words := range []bool{false, true} {
+			for _, blank := range []string{"", " \r\n"} {
+				n, err := search(blank, words)
+				require.ErrorIs(t, err, outbox.ErrInvalid)
+				require.ErrorContains(t, err, "set Many")
+				require.Zero(t, n)
+			}
+			for text, want := range map[string]int64{"ana": 1, "\ufeff": 0, "\u200e \u200e": 0, "#": 0, `""`: 0} {
+				n, err := search(text, words)
+				require.NoError(t, err)
+				require.Equal(t, want, n, "%q", text)
+			}
+		}
+	})
+}
+
 func about(tenant, subject string) outbox.Message {
 	return outbox.Message{Topic: "email", TenantID: tenant, Headers: map[string]string{"subject": subject}}
 }
 
 func TestEveryFunctionSelectsByAHeader(t *testing.T) {
-	byID := []string{"Get", "Explain", "Revise", "Search for a text", "StatsByPeriod"}
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		for i, e := range entrants {
-			if slices.Contains(byID, e.name) {
+			if slices.Contains(takeNoFilter, e.name) {
 				continue
 			}
 			t.Run(e.name, func(t *testing.T) {
