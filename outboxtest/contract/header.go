@@ -12,6 +12,8 @@ import (
 
 var headerChecks = []check{
 	{"matches exactly", checkHeaderIsExact},
+	{"matches an integer that SQL wrote", checkHeaderIsInteger},
+	{"never matches the neighbors of a long integer", checkHeaderIsLongInteger},
 	{"spares dead messages from Cancel", checkHeaderSparesDead},
 	{"is hidden in the operations log", checkHeaderIsHidden},
 }
@@ -52,6 +54,55 @@ func checkHeaderIsExact(t *testing.T, db *gorm.DB) {
 		require.ErrorIs(t, err, outbox.ErrInvalid, "%q", h)
 		require.NotContains(t, err.Error(), "secret")
 	}
+}
+
+// withSubjects stores a message for each JSON value, with that value as its header "subject".
+func withSubjects(t *testing.T, db *gorm.DB, subjects ...string) []int64 {
+	t.Helper()
+	all := ids(enqueue(t, db, mails(len(subjects))...))
+	for i, subject := range subjects {
+		change(t, db, values{"headers": `{"other": 78, "subject": ` + subject + `}`}, all[i])
+	}
+	return all
+}
+
+func listSubject(t *testing.T, db *gorm.DB, subject string) []int64 {
+	t.Helper()
+	f := outbox.Filter{Header: outbox.Header{Name: "subject", Value: subject}}
+	return recordIDs(must(outbox.List(db, outbox.ListOptions{Filter: f}))(t))
+}
+
+func checkHeaderIsInteger(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	id := withSubjects(t, db, `77`, `"77"`, `-77`, `0`, `770`, `77.5`, `true`, `"077"`,
+		`4503599627370495`, `4503599627370494`)
+	for subject, want := range map[string][]int64{
+		"77": id[:2], "-77": id[2:3], "0": id[3:4], "077": id[7:8], "4503599627370495": id[8:9],
+		"78": nil, "1": nil, "+77": nil, "77.0": nil, "77 ": nil, "77\n": nil, "-0": nil, "ana": nil,
+	} {
+		require.ElementsMatch(t, want, listSubject(t, db, subject), "%q", subject)
+	}
+}
+
+func checkHeaderIsLongInteger(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	subjects := []string{
+		"9007199254740992", "9007199254740993", "1541815603606036480", "1541815603606036481",
+		"-1541815603606036480", "-1541815603606036481",
+		"100000000000000000000", "100000000000000000001",
+	}
+	longest := map[string]int{"postgres": 21, "sqlite": 20}[db.Name()]
+	id := withSubjects(t, db, subjects...)
+	for i, subject := range subjects {
+		var want []int64
+		if len(subject) <= longest {
+			want = id[i : i+1]
+		}
+		require.ElementsMatch(t, want, listSubject(t, db, subject), subject)
+	}
+	require.Empty(t, listSubject(t, db, "1.0e+20"), "as SQLite prints the last two")
+	text := withSubjects(t, db, `"1541815603606036482"`)
+	require.Equal(t, text, listSubject(t, db, "1541815603606036482"))
 }
 
 func checkHeaderSparesDead(t *testing.T, db *gorm.DB) {
