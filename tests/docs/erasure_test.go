@@ -2,6 +2,7 @@ package docs
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -60,9 +61,7 @@ func TestMentionsRemainAfterAnErasureByRecipient(t *testing.T) {
 
 func fallBackWithSubject(tx *gorm.DB, r outbox.Record) error {
 	sms := outbox.Message{Topic: "sms", TenantID: r.TenantID, Recipient: r.Recipient, Payload: r.Payload}
-	if subject, ok := r.Headers["subject"].(string); ok {
-		sms.Headers = map[string]string{"subject": subject}
-	}
+	sms.Headers = map[string]string{"subject": fmt.Sprint(r.Headers["subject"])}
 	_, err := outbox.Enqueue(tx, sms)
 	return err
 }
