@@ -28,3 +28,20 @@ func TestAHeaderSelectsAPersonsMessages(t *testing.T) {
 		require.NotContains(r, r.ok("operations", "--json"), "x=77")
 	})
 }
+
+func TestAPaddedHeaderIsRefused(t *testing.T) {
+	each(t, func(r *rig) {
+		r.enqueue(outbox.Message{Topic: "email", Headers: map[string]string{"subject": "Ana 77"}})
+		for _, header := range []string{
+			"subject=Ana 77\r", "subject=\ufeffAna 77", "subject= Ana 77", "subject=Ana 77\u00a0",
+			"subject=Ana 77\x1a", "subject =Ana 77", "\u200esubject=Ana 77", "subject=\r",
+		} {
+			for _, command := range []string{"redact", "purge", "cancel", "redrive", "send-again", "list", "failures"} {
+				got := r.exits(exitUsage, command, "--header", header)
+				require.Contains(r, got.stderr, "--header has a space or an invisible character")
+				require.NotContains(r, got.stderr, "Ana")
+			}
+		}
+		require.Contains(r, r.ok("redact", "--header", "subject=Ana 77"), "1 message redacted")
+	})
+}
