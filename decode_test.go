@@ -52,11 +52,12 @@ func TestTheEnvelopeOfAFrameworkIsKnownByItsMarker(t *testing.T) {
 			`"source":{"version":"3.7.1.Final","connector":"postgresql"}}`,
 		"EventBridge": `{"version":"0","id":"4","detail-type":"Placed","source":"shop",` +
 			`"region":"eu-west-1","detail":{"order_id":7,"region":"north"}}`,
-		"Kafka Connect": `{"schema":{"type":"string","optional":false},"payload":"{\"order_id\":7}"}`,
-		"MassTransit":   `{"messageId":"4","messageType":["urn:message:Shop:Placed"],"message":{"order_id":7}}`,
-		"NestJS":        `{"pattern":"shop.placed","data":{"order_id":7}}`,
-		"Pub/Sub":       `{"message":{"data":"e30=","messageId":"4"},"subscription":"projects/p/subscriptions/s"}`,
-		"SNS":           `{"Type":"Notification","MessageId":"4","TopicArn":"arn:aws:sns:x","Message":"{}"}`,
+		"Kafka Connect":  `{"schema":{"type":"string","optional":false},"payload":"{\"order_id\":7}"}`,
+		"MassTransit":    `{"messageId":"4","messageType":["urn:message:Shop:Placed"],"message":{"order_id":7}}`,
+		"NestJS":         `{"pattern":"shop.placed","data":{"order_id":7}}`,
+		"NestJS request": `{"pattern":"shop.placed","data":{"order_id":7},"id":"4"}`,
+		"Pub/Sub":        `{"message":{"data":"e30=","messageId":"4"},"subscription":"projects/p/subscriptions/s"}`,
+		"SNS":            `{"Type":"Notification","MessageId":"4","TopicArn":"arn:aws:sns:x","Message":"{}"}`,
 	} {
 		require.Equal(t, "envelope", decoded[orderEvent](t, body), name)
 		require.Equal(t, "envelope", decoded[*optionalEvent](t, body), name)
@@ -89,6 +90,10 @@ func TestWhatAStructGets(t *testing.T) {
 		{"the names of markers", decoded[orderEvent], `{"order_id":7,"source":"connector","after":1,"schema":"v1",` +
 			`"payload":{},"subscription":"gold","messageType":"text","message":"hi"}`, `{"order_id":7}`},
 		{"the names of NestJS", decoded[optionalEvent], `{"pattern":"dots","data":{},"size":1}`, `{}`},
+		{"the names of NestJS and an ID", decoded[thin], `{"pattern":"dots","data":{},"id":"4","type":"tie"}`,
+			`{"ID":"4","Type":"tie"}`},
+		{"a field for the marker of NestJS", decoded[struct{ ID, Pattern string }],
+			`{"pattern":"dots","data":{},"id":"4"}`, `{"ID":"4","Pattern":"dots"}`},
 		{"a marker in an inner object", decoded[orderEvent], `{"order_id":7,"data":` + cloudEvent + `}`,
 			`{"order_id":7}`},
 
