@@ -59,6 +59,8 @@ func TestABuildThatTimesOutBehindAPoolerNamesTheRemedy(t *testing.T) {
 			writer := d.stall(t)
 			err := rig.Wait(t, "the start", start(t, pooled.open(t, 0)))
 			require.ErrorContains(t, err, `run "outbox migrate" on a direct connection`)
+			// A direct connection to Neon announces a random process ID, and so looks like this one.
+			require.ErrorContains(t, err, "a role or DSN that sets statement_timeout and lock_timeout to 0")
 			pooled.requireTimeouts(t, timeouts[0], timeouts[1])
 
 			go func() { // the remedy has to outlast the timeouts
