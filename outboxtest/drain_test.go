@@ -27,6 +27,40 @@ func TestElapseKeepsTheFormatOfTimesOnSQLite(t *testing.T) {
 	require.Equal(t, "2100-01-01 00:00:00.640+00:00", due)
 }
 
+func TestElapseUsesOneTransaction(t *testing.T) {
+	db := sqlitetest.Open(t)
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.EnqueueAll(tx, []outbox.Message{{Topic: "email"}, {Topic: "sms"}, {Topic: "sms"}})
+		return err
+	}))
+	updates := map[gorm.ConnPool]int{} // by transaction
+	count := func(tx *gorm.DB) { updates[tx.Statement.ConnPool]++ }
+	require.NoError(t, db.Callback().Update().Before("gorm:update").After("gorm:begin_transaction").Register("count", count))
+
+	outboxtest.Elapse(t, db, time.Hour)
+
+	require.Len(t, updates, 1)
+	for pool, n := range updates {
+		require.Implements(t, (*gorm.TxCommitter)(nil), pool)
+		require.Equal(t, 3, n)
+	}
+}
+
+func TestElapseJoinsTheTransactionOfATest(t *testing.T) {
+	tx := sqlitetest.Open(t).Begin()
+	defer tx.Rollback()
+	receipt, err := outbox.Enqueue(tx, outbox.Message{Topic: "email", Delay: time.Hour})
+	require.NoError(t, err)
+	before, err := outbox.Get(tx, receipt.ID, outbox.GetOptions{})
+	require.NoError(t, err)
+
+	outboxtest.Elapse(t, tx, time.Hour)
+
+	after, err := outbox.Get(tx, receipt.ID, outbox.GetOptions{})
+	require.NoError(t, err)
+	require.Equal(t, time.Hour, before.DueAt.Sub(after.DueAt))
+}
+
 // processorConfig is an application's. It skips offers, and falls back to SMS at its second call.
 func processorConfig(mailer, sms outbox.Transport) outbox.ProcessorConfig {
 	calls := 0
