@@ -1,7 +1,9 @@
 package microbench
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"testing"
 
 	driver "github.com/glebarez/sqlite"
@@ -158,5 +160,69 @@ func BenchmarkCreateCallbacks(b *testing.B) {
 	for i := 0; i < b.N; i++ {
 		save(tx)
 		enqueue(tx)
+	}
+}
+
+// BenchmarkUpdate is a GORM update of a model that declares no messages.
+func BenchmarkUpdate(b *testing.B) {
+	db, _ := benchStore(b)
+	require.NoError(b, db.AutoMigrate(&benchOrder{}))
+	order := &benchOrder{Customer: "ana"}
+	require.NoError(b, db.Create(order).Error)
+	b.ReportAllocs()
+	for b.Loop() {
+		if err := db.Model(order).Update("total", 1250).Error; err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// benchUser has the method of a Declarer, a default and a derived field. It returns no messages,
+// whose insert would hide the cost of finding the rows.
+type benchUser struct {
+	ID                    int64
+	Email, Locale, Status string
+
+	address string
+}
+
+func (u *benchUser) BeforeSave(*gorm.DB) error {
+	u.Locale = cmp.Or(u.Locale, "en")
+	return nil
+}
+
+func (u *benchUser) AfterFind(*gorm.DB) error {
+	u.address = u.Email
+	return nil
+}
+
+func (*benchUser) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return nil, nil
+}
+
+// BenchmarkUpdateDeclarers is one update of many models, which are loaded or have only their keys.
+func BenchmarkUpdateDeclarers(b *testing.B) {
+	for _, size := range []int{100, 1000} {
+		loaded, keys := make([]benchUser, size), make([]benchUser, size)
+		for i := range size {
+			keys[i].ID = int64(i + 1)
+			loaded[i] = benchUser{ID: keys[i].ID, Email: "ana@example.test", Locale: "de"}
+		}
+		b.Run(fmt.Sprint("loaded-", size), func(b *testing.B) { benchUpdate(b, loaded, loaded) })
+		b.Run(fmt.Sprint("keys-", size), func(b *testing.B) { benchUpdate(b, loaded, keys) })
+	}
+}
+
+func benchUpdate(b *testing.B, stored, passed []benchUser) {
+	db, _ := benchStore(b)
+	require.NoError(b, db.AutoMigrate(&benchUser{}))
+	require.NoError(b, db.Create(stored).Error)
+	models := make([]benchUser, len(passed))
+	b.ReportAllocs()
+	for b.Loop() {
+		copy(models, passed)
+		if err := db.Model(&models).Update("status", "paid").Error; err != nil {
+			b.Fatal(err)
+		}
 	}
 }
