@@ -20,8 +20,16 @@
 //
 //   - [Status] is the state of a record, and [HoldReason] says why a topic or tenant is held.
 //
-// The remaining names exist for the processor and may gain fields and values. [Settle] and
-// [SettleProbe] turn a transport's error into an [Outcome]. [AnswerOf] infers the provider's health
-// from the same error, and [Lane] is the resulting state of a topic or tenant. [Decide] specifies
-// the claim rule that the processor's SQL implements.
+// # Names for the processor
+//
+// The following names are exported only for the processor. They, and their methods, fields and
+// constants, are exempt from the promise of compatibility, and may change in any release:
+//
+//   - [Settle], [SettleAtMostOnce], [SettleProbe] and [TimedOut] turn a transport's error into an
+//     [Outcome], and [Refusals] notices a streak of rejections.
+//   - [AnswerOf] infers an [Answer] and its [ProviderState] from the same error. [Lane] is the
+//     resulting state of a topic or tenant, which is held for at most [MaxHold].
+//   - [Decide] makes a [Decision] about a record's [State]. It specifies the claim rule that the
+//     processor's SQL implements.
+//   - [QuietUntil] and [Rate.Wait] calculate when a message may be sent.
 package policy
