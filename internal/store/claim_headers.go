@@ -16,7 +16,9 @@ func decodeHeaders(text string) map[string]string {
 		return headers
 	}
 	var values map[string]any
-	if json.Unmarshal([]byte(text), &values) != nil || len(values) == 0 {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber() // a float would turn a long ID into that of somebody else
+	if !json.Valid([]byte(text)) || decoder.Decode(&values) != nil || len(values) == 0 {
 		return nil
 	}
 	headers := make(map[string]string, len(values))

@@ -20,6 +20,8 @@ func TestDecodeHeaders(t *testing.T) {
 		`{`:                            nil,
 		`{"a": 1, "c": ["d", "e"]}`:    {"a": "1", "c": `["d","e"]`},
 		`{"a": "b", "c": null}`:        {"a": "b", "c": "null"},
+		`{"a": 1541815603606036481}`:   {"a": "1541815603606036481"},
+		`{"a": 1} x`:                   nil,
 		`{"a": "b" "c": "d"}`:          nil,
 	} {
 		require.Equal(t, want, decodeHeaders(text), text)
