@@ -45,3 +45,24 @@ func TestAPaddedHeaderIsRefused(t *testing.T) {
 		require.Contains(r, r.ok("redact", "--header", "subject=Ana 77"), "1 message redacted")
 	})
 }
+
+func TestAnErasureRefusesAPaddedValueThatWouldMatchNothing(t *testing.T) {
+	each(t, func(r *rig) {
+		r.enqueue(
+			outbox.Message{Topic: "email", TenantID: "acme", Recipient: "77", OrderingKey: "customer:77"},
+			outbox.Message{Topic: "email", Recipient: "ana@example.com"},
+		)
+		for _, args := range [][]string{
+			{"redact", "--ordering-key", "customer:77\r"},
+			{"redact", "--recipient", "77\r"},
+			{"purge", "--recipient", "\ufeff77"},
+			{"redact", "--tenant", "\ufeffacme", "--recipient", "77"},
+			{"purge", "--topic", "email ", "--recipient", "77"},
+		} {
+			got := r.exits(exitUsage, args...)
+			require.Contains(r, got.stderr, args[1]+" has a space or an invisible character")
+			require.NotContains(r, got.stderr, "77")
+		}
+		require.Contains(r, r.ok("redact", "--recipient", "\ufeffana@example.com\r"), "1 message redacted")
+	})
+}
