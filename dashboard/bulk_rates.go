@@ -77,8 +77,11 @@ func (c confirmation) Rates() []rateOption {
 // outlastsExpiry reports whether a rate may make messages due after the earliest expiry. Any rate
 // may if their number is unknown.
 func (c confirmation) outlastsExpiry(perSecond float64) bool {
-	expiry := health.Expiry{At: c.EarliestExpiry, Left: c.EarliestExpiry.Sub(c.Until)}
-	return expiry.OutlastedBy(c.Count, perSecond) || c.More && !expiry.At.IsZero()
+	return c.expiry().OutlastedBy(c.Count, perSecond) || c.More && !c.EarliestExpiry.IsZero()
+}
+
+func (c confirmation) expiry() health.Expiry {
+	return health.Expiry{At: c.EarliestExpiry, Left: c.EarliestExpiry.Sub(c.Until)}
 }
 
 // TooSlow reports whether one of the offered rates outlasts the earliest expiry.
