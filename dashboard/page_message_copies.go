@@ -13,6 +13,7 @@ import (
 type relative struct {
 	outbox.Record
 	Corrected bool // the two records are known to have different recipients
+	Respelled bool // they are known to have different spellings of one recipient
 }
 
 // revision is a correction that has changed the record itself.
@@ -24,12 +25,17 @@ type revision struct {
 // describeCorrections adds the original, the copy and the revision of a message. The page can do
 // without them, as it must if they have been purged or the database role may not read them.
 func (h *Handler) describeCorrections(r *http.Request, m *message) {
-	m.Copy = h.relative(r, m.ID, m.CopyID)
+	m.Copy, m.Original = h.relative(r, m.ID, m.CopyID), h.original(r, *m)
+	m.Revision = h.revision(r, m.Record)
+}
+
+// original returns the message of which m is a copy, or nil.
+func (h *Handler) original(r *http.Request, m message) *relative {
 	// Replaces can also be another message that had the same key.
 	if o := h.relative(r, m.ID, m.Replaced()); o != nil && o.CopyID != nil && *o.CopyID == m.ID {
-		m.Original = o
+		return o
 	}
-	m.Revision = h.revision(r, m.Record)
+	return nil
 }
 
 // relative returns the record other, to which the record id links, or nil.
@@ -45,9 +51,10 @@ func (h *Handler) relative(r *http.Request, id int64, other *int64) *relative {
 		return nil
 	}
 	a, b := both[indexOf(both, id)], both[indexOf(both, *other)]
-	differ := a.RedactedAt == nil && b.RedactedAt == nil && !address.Same(a.Recipient, b.Recipient)
+	differ := a.RedactedAt == nil && b.RedactedAt == nil && a.Recipient != b.Recipient
+	same := address.Same(a.Recipient, b.Recipient)
 	b.Recipient, b.Payload, b.Headers = "", nil, nil
-	return &relative{b.Masked(), differ}
+	return &relative{Record: b.Masked(), Corrected: differ && !same, Respelled: differ && same}
 }
 
 // revision returns the last revision of a record, or nil if none is known. The record shows only

@@ -45,16 +45,17 @@ func (c *call) copiesOf(db *gorm.DB, f outbox.Filter) (copies []int64, err error
 	return copies, nil
 }
 
-// withOthers runs a deletion. It adds the copies that the deletion has spared, and says how many
-// of the deleted messages had another recipient.
+// withOthers runs a deletion. It adds the copies that the deletion has spared, and names the
+// deleted messages that had another recipient.
 func (c *call) withOthers(db *gorm.DB, deletion func(db *gorm.DB) tally) tally {
 	ctx, others := store.WatchOthers(db.Statement.Context)
 	t := deletion(db.WithContext(ctx))
 	if t.spared = others.Spared; t.err != nil {
 		return t
 	}
-	if others.Erased > 0 {
-		c.note("this includes messages to other addresses, linked by send-again: %d", others.Erased)
+	if n := len(others.Erased); n > 0 {
+		c.note("this includes messages to other addresses, linked by send-again: %d, such as %s; "+
+			"any that are unsent are never sent", n, joinIDs(others.Erased[:min(n, defaultPage)]))
 	}
 	if t.dryRun && len(t.spared) > 0 {
 		c.note("%s", whySpared(t.spared))

@@ -1,0 +1,63 @@
+package dashboard
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/gorm-outbox/outbox"
+)
+
+// After a correction, the copy is the only message that can still reach the right person. A
+// confirmation therefore says if its action would end one.
+
+// other is a message to another address that an erasure includes.
+type other struct {
+	ID     int64         `json:"id"`
+	Status outbox.Status `json:"status"`
+
+	Record outbox.Record `json:"-"`
+}
+
+// readOthers returns at most a page of the messages with these IDs, the unfinished ones first. It
+// returns none if they cannot be read, because the page also has their number.
+func (h *Handler) readOthers(r *http.Request, q url.Values, ids []int64) (others []other) {
+	if len(ids) == 0 || h.authorize(r, on(View, q)) != nil {
+		return nil
+	}
+	lane := laneOf(q)
+	records, _ := h.options.Plugin.List(h.db.WithContext(r.Context()), outbox.ListOptions{
+		Filter: outbox.Filter{
+			IDs: ids[:min(len(ids), maxValues)], Topic: lane.Topic, TenantID: lane.TenantID,
+			Limit: maxValues,
+		},
+	})
+	var finished []other
+	for _, m := range records {
+		if o := (other{m.ID, m.Status, m.Masked()}); m.Status.Terminal() {
+			finished = append(finished, o)
+		} else {
+			others = append(others, o)
+		}
+	}
+	others = append(others, finished...)
+	return others[:min(len(others), pageSize)]
+}
+
+// EndsOthers reports whether an erasure ends a listed message that has yet to reach its address.
+func (c confirmation) EndsOthers() bool {
+	return slices.ContainsFunc(c.Others, func(o other) bool { return !o.Status.Terminal() })
+}
+
+// selectedCopy returns the only selected message if it is the copy of another, and otherwise nil.
+func (h *Handler) selectedCopy(r *http.Request, named []outbox.Record) *message {
+	if len(named) != 1 {
+		return nil
+	}
+	m := message{Record: named[0].Masked()}
+	if m.Original = h.original(r, m); m.Original == nil {
+		return nil
+	}
+	m.CanReveal = h.mayReveal(r, m.Record)
+	return &m
+}
