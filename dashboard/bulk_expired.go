@@ -40,11 +40,11 @@ func (h *Handler) readExpiredGroups(r *http.Request, f *failures, of outbox.Filt
 		dead.EndedFrom = slices.MinFunc(f.Groups, func(a, b failureGroup) int {
 			return a.First.Compare(b.First)
 		}).First // the groups may be capped
-		f.expired, _ = h.readExpired(r, dead)
+		f.pastExpiry, _ = h.readExpired(r, dead)
 	}
 	if len(f.Failing) > 0 && h.hasExpiredSample(r, f.Failing) {
 		of.Statuses = []outbox.Status{outbox.StatusPending}
-		f.expiredWaiting, _ = h.readExpired(r, of)
+		f.waitingPastExpiry, _ = h.readExpired(r, of)
 	}
 }
 
@@ -57,13 +57,23 @@ func (h *Handler) hasExpiredSample(r *http.Request, groups []failureGroup) bool 
 	return n > 0
 }
 
+// ExpiredQuery returns the filter for the messages that Expired counts, or nil if there are none.
+func (f failures) ExpiredQuery() url.Values {
+	if f.Expired == 0 && !f.ExpiredCapped {
+		return nil
+	}
+	q := maps.Clone(f.Query)
+	q.Set("status", string(outbox.StatusExpired))
+	return q
+}
+
 // Sendable reports whether a group may have a message that has not expired.
 func (c causes) Sendable(g failureGroup) bool {
 	n := g.Count
 	for _, page := range c.Page.Sources() {
-		all := page.Data.(failures).expiredWaiting
+		all := page.Data.(failures).waitingPastExpiry
 		if c.Dead {
-			all = page.Data.(failures).expired
+			all = page.Data.(failures).pastExpiry
 		}
 		for _, gone := range all {
 			if g.sameCause(failureGroup{FailureGroup: gone}) {
@@ -114,7 +124,7 @@ func (e expired) subtractFrom(groups []outbox.FailureGroup) []outbox.FailureGrou
 func (t causeTable) Unexpired(r *causeRow) int64 {
 	n := r.Listed.N
 	for _, page := range t.Page.Sources() {
-		for _, g := range page.Data.(failures).expired {
+		for _, g := range page.Data.(failures).pastExpiry {
 			if causeOfGroup(g) == r.topicCause {
 				n -= g.Count
 			}

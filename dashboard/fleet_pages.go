@@ -46,6 +46,8 @@ func joinFailures(page *view, answered parts) {
 	for _, p := range answered {
 		all.Groups = addGroups(all.Groups, p, p.Result.(failures).Groups)
 		all.Failing = addGroups(all.Failing, p, p.Result.(failures).Failing)
+		all.Expired += p.Result.(failures).Expired
+		all.ExpiredCapped = all.ExpiredCapped || p.Result.(failures).ExpiredCapped
 		evidence = append(evidence, p.Result.(failures).evidence...)
 	}
 	if len(answered) < len(page.Parts) {

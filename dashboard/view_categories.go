@@ -38,7 +38,8 @@ var meanings = map[policy.Category]string{
 	"bounced": "The provider accepted the message, and then reported that it did not arrive.",
 	"reported_failed": "The provider accepted the message, and then reported that it could not " +
 		"send it.",
-	"expired": "The message expired before it could be sent.",
+	"expired": "The message expired before any attempt, for example behind a breaker, a pause, " +
+		"a limit or a backlog.",
 	"": "A pause, a rate or a breaker held the message back, no processor was running, or " +
 		"other messages came first.",
 }

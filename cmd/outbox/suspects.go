@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
@@ -59,8 +58,11 @@ func (c *call) noteSuspect(db *gorm.DB, cause health.Cause, state string) {
 	if err == nil && sample.Blames(suspect.Name, false) {
 		advice = `; see "outbox pause --help"`
 	}
-	name := cmp.Or(strings.TrimSpace(cause.Category+" "+cause.Code), cause.Name())
-	c.note("%s: %s messages %s with %s, %d of them for %s%s",
+	name := "(" + cause.Name() + ")"
+	if cause.Category != "" {
+		name = strings.TrimSpace("with " + cause.Category + " " + cause.Code)
+	}
+	c.note("%s: %s messages %s %s, %d of them for %s%s",
 		clean(strings.TrimSpace(cause.Topic+" "+cause.Type)), count(cause.Count, cause.Capped),
 		state, clean(name), suspect.Count, clean(suspect.Name), advice)
 }

@@ -28,6 +28,18 @@ func LeftAsExpired(
 	return append(groups, waiting...), err
 }
 
+// CountExpired counts the messages that match a filter for failures, but have ended as expired, so
+// that no list of failures has them. It gives up after about half a second, and then sets capped.
+func CountExpired(db *gorm.DB, p outbox.Plugin, f outbox.Filter) (n int64, capped bool, _ error) {
+	if f.Statuses != nil || f.BlocksKey {
+		return 0, false, nil
+	}
+	f.Statuses = []outbox.Status{outbox.StatusExpired}
+	f.All, f.Many, f.Limit = false, true, 1
+	found, err := p.Search(db, outbox.SearchOptions{Filter: f, Count: true})
+	return found.Total, found.TotalCapped, err
+}
+
 // Expiry is the earliest time at which one of the messages of a redrive or a resend expires.
 type Expiry struct {
 	At   time.Time     // zero if none of them expires
