@@ -74,7 +74,7 @@ func TestTheNumberMayBeTypedAsThePageShowsIt(t *testing.T) {
 	form := hiddenFields(get(t, h, "/cancel?topic=email"))
 	form.Set("typed", "138")
 	require.Contains(t, pageText(refusedPage(t, h, http.MethodPost, "/cancel", form)),
-		"Cancel 1,380 messages Nothing was changed: type 1380")
+		"Cancel 1,380 messages Nothing was changed, because 1380 was not typed in.")
 	form.Set("typed", "1,380")
 	require.Contains(t, pageText(get(t, h, postForm(t, h, "/cancel", form))), "1,380 of 1,380")
 }

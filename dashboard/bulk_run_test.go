@@ -185,7 +185,7 @@ func TestManyMessagesNeedATypedNumber(t *testing.T) {
 			form.Set("typed", typed)
 			w := request(h, http.MethodPost, "/redrive", form)
 			require.Equal(t, http.StatusBadRequest, w.Code)
-			require.Contains(t, w.Body.String(), "Nothing was changed: type 1001")
+			require.Contains(t, w.Body.String(), "Nothing was changed, because 1001 was not typed in.")
 		}
 		form.Set("typed", "1001")
 		form.Set("rate", "20")
