@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
@@ -141,7 +142,9 @@ func TestACorrectionNeedsItsVerbAndReveal(t *testing.T) {
 func TestACorrectionKeepsTheKindOfTheRecipient(t *testing.T) {
 	for _, c := range []struct{ old, corrected, problem string }{
 		{"+14155550199", "4155550100", "with its country code"},
-		{"14155550199", "ana@example.com", "Enter one phone number"},
+		{"14155550199", "ana@example.com", "of the same kind as the old one"},
+		{"14155550199", "4155550100", "a + and a country code"},
+		{"48213", "ana@example.com", "of the same kind as the old one"},
 		{"https://shop.invalid/hooks", "not a url", "Enter one URL"},
 	} {
 		h, db := open(t, Options{Reveal: revealAll})
@@ -149,6 +152,7 @@ func TestACorrectionKeepsTheKindOfTheRecipient(t *testing.T) {
 		w := request(h, http.MethodPost, correctPath, correctionTo(t, db, c.corrected), "Accept", "application/json")
 		require.Equal(t, http.StatusBadRequest, w.Code)
 		require.Contains(t, decode(t, w)["error"], c.problem)
+		require.Equal(t, c.old[0] == '+', strings.Contains(w.Body.String(), "phone"))
 		require.Equal(t, c.old, revealed(t, db, 1).Recipient)
 	}
 }
