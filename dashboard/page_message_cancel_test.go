@@ -17,6 +17,9 @@ func TestAMessageOffersCancelExactlyWhereItWorks(t *testing.T) {
 		for _, more := range []map[string]any{
 			{}, {"last_error_category": "suppressed"}, {"replaced_at": now}, {"cancelled_at": now},
 			{"expires_at": now}, {"replaced_at": now, "blocks_key": status.Dead()},
+			{"last_error_category": "suppressed", "last_error_code": "replaced", "ordering_key": "sku:7"},
+			{"last_error_category": "suppressed", "last_error_code": "redacted", "redacted_at": now},
+			{"last_error_category": "rejected", "last_error_code": "replaced"},
 		} {
 			columns := map[string]any{"status": status}
 			if status == outbox.StatusSent {

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -40,6 +41,9 @@ func (m message) Timeline() []event {
 			e.Tone = "good"
 		}
 		events = append(events, e)
+	}
+	if replaced(m.Record) {
+		events = withEvent(events, cmp.Or(m.ReplacedAt, m.DeadAt), "Replaced by a newer message")
 	}
 	return withEvent(withEvent(events, m.CancelledAt, "Cancelled"), m.RedactedAt, "Content deleted")
 }
@@ -81,15 +85,18 @@ func (m message) attempt(a outbox.PastAttempt) event {
 }
 
 // stateIsTold reports whether another entry of the timeline explains the current status: the
-// cancellation, the erasure or the last attempt.
+// cancellation, the replacement, the erasure or the last attempt.
 func (m message) stateIsTold() bool {
 	switch m.Status {
-	case outbox.StatusCancelled, outbox.StatusPending:
+	case outbox.StatusCancelled:
+		return m.CancelledAt != nil || m.ReplacedAt != nil
+	case outbox.StatusPending:
 		return m.CancelledAt != nil
 	case outbox.StatusProcessing:
 		return false
 	}
-	return erased(m.Record) || len(m.History) > 0 && m.History[len(m.History)-1].Status == m.Status
+	return erased(m.Record) || endedAsReplaced(m.Record) ||
+		len(m.History) > 0 && m.History[len(m.History)-1].Status == m.Status
 }
 
 // forgotten returns the timeline's note that the first n attempts are no longer in the history.
