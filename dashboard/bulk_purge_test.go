@@ -93,3 +93,36 @@ func TestAScriptsPurgeNeedsATimeOrIDs(t *testing.T) {
 		require.Equal(t, map[outbox.Status]int{"rejected": 2}, statuses(t, db))
 	})
 }
+
+func TestARefusedPurgeReturnsWithItsMessages(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		fleet, err := NewFleet(map[string]*gorm.DB{"EU": db}, Options{Authorize: everything})
+		require.NoError(t, err)
+		finish(t, db, 2*purgeAge)
+		fill(t, db, 1100)
+		for _, site := range []http.Handler{h, fleet} {
+			form := hiddenFields(get(t, site, "/purge?tab=0&with_dead=1"))
+			form.Set("typed", "110")
+			page := refusedPage(t, site, http.MethodPost, "/purge", form)
+			require.Regexp(t, "Purge 1,106 messages Nothing was changed.* Type 1106 to confirm", pageText(page))
+			require.Subset(t, hiddenFields(page), only(form, "count", "ended_to", "status"))
+		}
+	})
+}
+
+func TestAPurgeAdvisesAShorterAgeOnlyIfThatHelps(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		h, db := open(t, Options{})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", OrderingKey: "order:7"})
+		exec(t, db, "UPDATE outbox SET status = 'failed', dead_at = created_at, blocks_key = true")
+		backdate(t, db, 2*purgeAge)
+		for _, path := range []string{"/purge?blocking=1", "/purge?status=failed", "/purge"} {
+			page := pageText(get(t, h, path))
+			require.Contains(t, page, "blocks its ordering key", path)
+			require.NotContains(t, page, "shorter age", path)
+		}
+		reject(t, db, 1)
+		require.Contains(t, pageText(get(t, h, "/purge")), "Choose a shorter age")
+	})
+}

@@ -152,7 +152,7 @@ func TestACorrectionKeepsTheKindOfTheRecipient(t *testing.T) {
 		w := request(h, http.MethodPost, correctPath, correctionTo(t, db, c.corrected), "Accept", "application/json")
 		require.Equal(t, http.StatusBadRequest, w.Code)
 		require.Contains(t, decode(t, w)["error"], c.problem)
-		require.Equal(t, c.old[0] == '+', strings.Contains(w.Body.String(), "phone"))
+		require.Equal(t, c.corrected == "4155550100", strings.Contains(w.Body.String(), "phone"))
 		require.Equal(t, c.old, revealed(t, db, 1).Recipient)
 	}
 }
@@ -179,4 +179,36 @@ func TestAMessageShowsARevisionThatIsNotInTheLog(t *testing.T) {
 		return err
 	}))
 	require.Contains(t, pageText(get(t, h, "/messages/1")), "A correction changed its recipient or payload.")
+}
+
+func TestACopyToAnotherSpellingSaysSo(t *testing.T) {
+	for recipient, same := range map[string]bool{"Bob <BOB@gmial.com>": true, "bob@gmail.com": false} {
+		h, db := open(t, Options{Reveal: revealAll})
+		enqueue(t, db, 1, mistyped)
+		deliver(t, db, "email", "w", nil)
+		postForm(t, h, correctPath, correctionTo(t, db, recipient))
+		page := pageText(get(t, h, "/messages/2"))
+		require.Equal(t, same, strings.Contains(page, "another spelling of the same address"), recipient)
+	}
+}
+
+func TestAnErasureListsAPageOfItsCopiesWithTheWaitingOnesFirst(t *testing.T) {
+	h, db := open(t, Options{Reveal: revealAll})
+	const n = pageSize + 10
+	enqueue(t, db, n, mistyped)
+	deliver(t, db, "email", "w", nil)
+	_, err := outbox.SendAgain(db, outbox.RedriveOptions{
+		Filter: outbox.Filter{Topic: "email", Recipient: mistyped.Recipient, Many: true}, NewRecipient: "bob@gmail.com",
+	})
+	require.NoError(t, err)
+	exec(t, db, "UPDATE outbox SET status = 'sent', sent_at = created_at WHERE id > ?", n+1)
+	q := url.Values{}
+	for id := range int64(n) {
+		q.Add("id", itoa(id+1))
+	}
+	answer := getJSON(t, h, "/redact?"+q.Encode())
+	require.Subset(t, answer, map[string]any{"count": 2.0 * n, "other_addresses": 1.0 * n})
+	require.Len(t, answer["others"], pageSize)
+	require.Equal(t, map[string]any{"id": n + 1.0, "status": "pending"}, answer["others"].([]any)[0])
+	require.Contains(t, pageText(get(t, h, "/redact?"+q.Encode())), "To another address (50 of 60)")
 }

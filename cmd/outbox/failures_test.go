@@ -42,3 +42,11 @@ func TestFailuresSumUpAPeriod(t *testing.T) {
 		}
 	})
 }
+
+func TestFailuresCountTheExpiredMessages(t *testing.T) {
+	each(t, func(r *rig) {
+		r.change(dead("expired", "network", "503"), r.enqueue(mails(3)...)...)
+		require.Contains(r, r.exits(exitOK, "failures", "--topic", "email").stderr, "not listed because they have expired: 3")
+		r.ok("failures", "--topic", "sms")
+	})
+}

@@ -175,3 +175,49 @@ func TestKeyboard(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "by keyboard", lanes[0].Note)
 }
+
+func TestARefreshKeepsTheFocusOnALinkToTheLastHour(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	r := rig.New(t)
+	endAs(t, r.DB, 300, outbox.Message{Topic: "sms"}, "expired", "", "")
+	home, page := serve(t, r.DB, dashboard.Options{}), chromium.Open(t)
+	page.Visit(home + "failures?topic=sms")
+	inspect(page, "expired-failures")
+	page.Visit(home)
+	inspect(page, "expired-overview")
+	page.TabTo("expired")
+	const link = `document.querySelector(".attention a[href*='status=expired']").href`
+	first := browser.Eval[string](page, link)
+	r.Await("a link with a later time", func() bool {
+		refresh(page)
+		return browser.Eval[string](page, link) != first
+	})
+	require.Equal(t, browser.Eval[string](page, link), browser.Eval[string](page, "document.activeElement.href ?? ''"))
+}
+
+func TestRowsKeepTheirWordsWholeOnAPhone(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	r := rig.New(t)
+	r.Enqueue(1, confirmation(48213, "acme"))
+	deliver(r, "email", nil)
+	_, err := outbox.SendAgain(r.DB, outbox.RedriveOptions{Filter: outbox.Filter{IDs: []int64{1}}})
+	require.NoError(t, err)
+	page := chromium.Open(t)
+	searchFor(page, serve(t, r.DB, revealing), "48213")
+	page.Settle()
+	inspect(page, "search-rows")
+	page.Resize(360, 640)
+	const brokenWords = `(() => {
+		const broken = [], texts = document.createTreeWalker(document.querySelector(".records tbody"), NodeFilter.SHOW_TEXT);
+		while (texts.nextNode()) for (const word of texts.currentNode.data.matchAll(/\w+/g)) {
+			const range = new Range();
+			range.setStart(texts.currentNode, word.index);
+			range.setEnd(texts.currentNode, word.index + word[0].length);
+			if (range.getClientRects().length > 1) broken.push(word[0]);
+		}
+		return broken;
+	})()`
+	require.Empty(t, browser.Eval[[]string](page, brokenWords))
+}
