@@ -57,7 +57,8 @@ func (h *Handler) hasExpiredSample(r *http.Request, groups []failureGroup) bool 
 	return n > 0
 }
 
-// ExpiredQuery returns the filter for the messages that Expired counts, or nil if there are none.
+// ExpiredQuery returns the filter for the messages that Expired counts, or nil if there are
+// known to be none.
 func (f failures) ExpiredQuery() url.Values {
 	if f.Expired == 0 && !f.ExpiredCapped {
 		return nil

@@ -78,7 +78,9 @@ var layouts = []layout{
 	{"with the index of message IDs", outbox.Plugin{}, addMessageIndex, byMessageID},
 	{"with Fair", outbox.Plugin{Fair: true}, addFairIndex, fair},
 	{"with Fair, and only paused records", outbox.Plugin{Fair: true}, keepOnlyPaused, fairDelivery},
-	{"with only old replaced records", outbox.Plugin{}, keepOnlyOld, []entry{{"/{$}", inTime, get("/")}}},
+	{"with only old replaced records", outbox.Plugin{}, keepOnlyOld, []entry{
+		{"/{$}", inTime, get("/")}, {"/failures", inTime, get("/failures")},
+	}},
 }
 
 func addMessageIndex(_ *database, t *testing.T, db *gorm.DB) {
