@@ -37,6 +37,7 @@ func TestIssuingEmailsTheInvoiceAndPostsAWebhook(t *testing.T) {
 	require.Equal(t, "%PDF A-1", string(e.Attachments[0].Content))
 	require.Equal(t, []string{`/north invoice.issued {"customer":1,"invoice":1}`}, s.hooks)
 
+	require.Error(t, Issue(s.db, invoice(c, "A-1", day)), "a repeated request")
 	c.TenantID = "south"
 	require.ErrorIs(t, Issue(s.db, invoice(c, "B-1", day)), gorm.ErrRecordNotFound, "another tenant's customer")
 	require.Empty(t, s.after(0))
@@ -49,6 +50,13 @@ func TestThreeRemindersFollowTheDueDate(t *testing.T) {
 	require.Equal(t, reminders(5, 12, 22), s.emailsByDay(25))
 	require.Empty(t, s.emails[1].Cc)
 	require.Empty(t, s.emails[1].Attachments)
+}
+
+func TestNoReminderComesWithAnInvoiceThatIsIssuedLate(t *testing.T) {
+	s := newService(t)
+	s.issue(s.customer("north", ana), "A-1", -4*day)
+	require.Equal(t, []string{ana + ": Invoice A-1"}, s.after(0))
+	require.Equal(t, reminders(3), s.emailsByDay(4))
 }
 
 func TestTheDueDateMovesAfterTheFirstReminder(t *testing.T) {
@@ -121,7 +129,7 @@ func TestTheInvoiceReachesTheCorrectedAddressBeforeAnyReminder(t *testing.T) {
 				s.bounce(s.emails[0], c.bounce)
 			}
 			require.Equal(t, c.flagged, s.flagged(customer))
-			require.Empty(t, s.after(2*day), "the first reminder is suppressed")
+			require.Empty(t, s.after(4*day), "the first reminder is suppressed")
 
 			require.NoError(t, SetEmail(s.db, "north", customer.ID, ana))
 			require.False(t, s.flagged(customer))

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/mail"
@@ -87,7 +86,6 @@ func newService(t *testing.T) *service {
 			AllowedNetworks: []netip.Prefix{netip.PrefixFrom(at.Addr(), at.Addr().BitLen())},
 		})
 	require.NoError(t, err)
-	s.cfg.Logger = slog.New(slog.DiscardHandler)
 	for _, id := range []string{"north", "south"} {
 		secret := "whsec_" + strings.Repeat(id[:4], 8)
 		require.NoError(t, s.db.Create(&Tenant{id, server.URL + "/" + id, secret}).Error)
