@@ -52,7 +52,8 @@ func (s *Store) inOrderOfKeys(rows []Row) bool {
 }
 
 // allocateIDs assigns ids to the rows in their order. It also assigns one time, from the database,
-// to all rows, because the statements that insert them run at different times.
+// to all rows, because the statements that insert them run at different times. On PostgreSQL, it is
+// why the application's role needs the privilege USAGE on the table's sequence.
 func (s *Store) allocateIDs(tx direct, rows []Row) error {
 	ids, now, err := s.engine.allocateIDs(s, tx, rows)
 	if err != nil {
