@@ -35,7 +35,7 @@ func TestIssuingEmailsTheInvoiceAndPostsAWebhook(t *testing.T) {
 	require.Len(t, e.Attachments, 1)
 	require.Equal(t, "application/pdf", e.Attachments[0].ContentType)
 	require.Equal(t, "%PDF A-1", string(e.Attachments[0].Content))
-	require.Equal(t, []string{`/north invoice.issued {"customer":1,"invoice":1}`}, s.hooks)
+	require.Equal(t, []string{`/north invoice.issued map[customer:1 invoice:1]`}, s.hooks)
 
 	require.Error(t, Issue(s.db, invoice(c, "A-1", day)), "a repeated request")
 	c.TenantID = "south"
@@ -104,7 +104,7 @@ func TestAPaymentIsBookedOnce(t *testing.T) {
 	require.NoError(t, MoveDueDate(s.db, "north", inv.ID, time.Now()))
 	require.Equal(t, []string{ana + ": Receipt for invoice A-1"}, s.after(0))
 	require.Empty(t, s.after(30*day))
-	require.Equal(t, []string{`/north invoice.paid {"customer":1,"invoice":1}`}, s.hooks[1:])
+	require.Equal(t, []string{`/north invoice.paid map[customer:1 invoice:1]`}, s.hooks[1:])
 
 	require.Equal(t, http.StatusBadRequest, s.post("/payments", Payment{"", "north", inv.ID, 1}))
 	require.Equal(t, http.StatusInternalServerError, s.post("/payments", Payment{"other", "south", inv.ID, 1}))
@@ -201,7 +201,7 @@ func TestErasureLeavesTheWebhooksAndOtherCustomers(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, done)
 	require.Equal(t, []string{"bo@example.com: Invoice B-1"}, s.after(30*day))
-	require.Contains(t, s.hooks, `/north invoice.paid {"customer":1,"invoice":1}`)
+	require.Contains(t, s.hooks, `/north invoice.paid map[customer:1 invoice:1]`)
 	records, err := outbox.List(s.db, outbox.ListOptions{Filter: outbox.Filter{All: true}, Reveal: true})
 	require.NoError(t, err)
 	stored, err := json.Marshal(records)

@@ -59,7 +59,7 @@ type service struct {
 	mu     sync.Mutex
 	down   bool // Postmark and the endpoints respond with 503
 	emails []posted
-	hooks  []string // the path and the body of each, without its timestamp
+	hooks  []string // the path, the type and the data of each
 }
 
 // posted is an email as Postmark gets it.
@@ -101,7 +101,7 @@ func (s *service) respond(w http.ResponseWriter, r *http.Request) {
 	var e posted
 	var event struct {
 		Type string
-		Data json.RawMessage
+		Data map[string]int
 	}
 	switch {
 	case s.down:
@@ -109,7 +109,7 @@ func (s *service) respond(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path != "/email":
 		assert.NoError(s, json.Unmarshal(body, &event))
 		assert.NotEmpty(s, r.Header.Get("webhook-signature"))
-		s.hooks = append(s.hooks, fmt.Sprintf("%s %s %s", r.URL.Path, event.Type, event.Data))
+		s.hooks = append(s.hooks, fmt.Sprintf("%s %s %v", r.URL.Path, event.Type, event.Data))
 	case assert.NoError(s, json.Unmarshal(body, &e)) && bare(e.To) == inactive:
 		w.WriteHeader(http.StatusUnprocessableEntity)
 		fmt.Fprintf(w, `{"ErrorCode": 406, "Message": "Found inactive addresses: %s."}`, inactive)
