@@ -101,6 +101,7 @@ func TestARefusedPurgeReturnsWithItsMessages(t *testing.T) {
 		require.NoError(t, err)
 		finish(t, db, 2*purgeAge)
 		fill(t, db, 1100)
+		backdate(t, db, time.Hour) // the database's clock does not stand still
 		for _, site := range []http.Handler{h, fleet} {
 			form := hiddenFields(get(t, site, "/purge?tab=0&with_dead=1"))
 			form.Set("typed", "110")
