@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"unicode"
 )
 
 // number matches what people write as a phone number, even if it is not a valid one.
@@ -22,10 +23,14 @@ func Expected(old, corrected string) string {
 		return "one URL, such as https://example.com/hooks"
 	case wasEmail && !isEmail:
 		return "one email address, such as ana@example.com"
-	case number.MatchString(plain(old)) && !mayReplaceNumber(old, corrected):
+	case !number.MatchString(plain(old)) || mayReplaceNumber(old, corrected):
+		return ""
+	case HasPlus(old):
 		return "one phone number with its country code, such as +14155550100"
+	case strings.ContainsFunc(corrected, unicode.IsLetter): // old may be a customer's ID
+		return "a number"
 	}
-	return ""
+	return "a number, with a + and a country code if it is a phone number"
 }
 
 // isURL reports whether text is an absolute URL for HTTP, or with the given scheme.

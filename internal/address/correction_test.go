@@ -29,3 +29,8 @@ func TestACorrectionKeepsTheKindOfItsRecipient(t *testing.T) {
 		}
 	}
 }
+
+func TestDigitsWithoutAPlusAreNotCalledAPhoneNumber(t *testing.T) {
+	assert.Equal(t, "a number", Expected("48213", "ana@example.com"))
+	assert.Contains(t, Expected("14155550199", "4155550100"), "if it is a phone number")
+}
