@@ -33,6 +33,9 @@ func headerText(value any) string {
 	if s, ok := value.(string); ok {
 		return s
 	}
+	if n, ok := value.(json.Number); ok && strings.ContainsAny(string(n), ".eE") {
+		value, _ = n.Float64() // a numeric column can write the ID 77 as 77.00
+	}
 	text, _ := json.Marshal(value) // cannot fail for a value that was decoded from JSON
 	return string(text)
 }
