@@ -34,10 +34,11 @@ func CountExpired(db *gorm.DB, p outbox.Plugin, f outbox.Filter) (n int64, cappe
 	if f.Statuses != nil || f.BlocksKey {
 		return 0, false, nil
 	}
-	f.Statuses = []outbox.Status{outbox.StatusExpired}
-	f.All, f.Many, f.Limit = false, true, 1
-	found, err := p.Search(db, outbox.SearchOptions{Filter: f, Count: true})
-	return found.Total, found.TotalCapped, err
+	in, err := installed(db)
+	if err != nil {
+		return 0, false, err
+	}
+	return in.CountExpired(db, p, f)
 }
 
 // Expiry is the earliest time at which one of the messages of a redrive or a resend expires.

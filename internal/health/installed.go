@@ -16,6 +16,7 @@ type installation interface {
 	RejectedOrExpired(
 		db *gorm.DB, p outbox.Plugin, topic string, since time.Time, limit int,
 	) ([]outbox.TenantFailures, error)
+	CountExpired(db *gorm.DB, p outbox.Plugin, f outbox.Filter) (n int64, capped bool, err error)
 	EarliestExpiry(db *gorm.DB, p outbox.Plugin, f outbox.Filter, copies bool) (time.Time, error)
 }
 

@@ -79,7 +79,7 @@ var layouts = []layout{
 	{"with Fair", outbox.Plugin{Fair: true}, addFairIndex, fair},
 	{"with Fair, and only paused records", outbox.Plugin{Fair: true}, keepOnlyPaused, fairDelivery},
 	{"with only old replaced records", outbox.Plugin{}, keepOnlyOld, []entry{
-		{"/{$}", inTime, get("/")}, {"/failures", inTime, get("/failures")},
+		{"/{$}", inTime, get("/")}, {"/failures", bounded, get("/failures")},
 	}},
 }
 

@@ -50,10 +50,10 @@ var pages = []entry{
 	{"/topic: a week", topicPage, get("/topic?topic=email&last=week")},
 	{"/failures: of a period", inTime, get("/failures?code=550&ended_from=" + daysAgo(3) + "&ended_to=" + daysAgo(2))},
 	{"/failures: of the last hour", inTime, get("/failures?last=hour")},
-	// Without a status, the page also searches the unsent records for expired ones, for half a second.
-	{"/failures", capped(unsent), get("/failures")},
+	// Without a status, the page reads the dead records once more, to count the expired ones.
+	{"/failures", capped(2 * dead), get("/failures")},
 	{"/failures: of dead messages", capped(dead), get("/failures?status=rejected&status=failed")},
-	{"/failures: of a rare cause", scans(dead), get("/failures?status=rejected&status=failed&type=rare")},
+	{"/failures: of a rare cause", scans(2 * dead), get("/failures?type=rare")},
 	{"/workers", inTime, get("/workers")},
 	{"/release", scans(backlog), release},
 	{"/operations", bounded, get("/operations")},
