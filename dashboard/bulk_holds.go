@@ -47,6 +47,14 @@ func (h *Handler) holdsOver(r *http.Request, f outbox.Filter) (found holds) {
 	return found
 }
 
+// ShownLimits returns the limits that a page names.
+func (h holds) ShownLimits() []outbox.TenantRate {
+	return h.Limited[:min(len(h.Limited), health.NamedLimits)]
+}
+
+// OtherLimits counts the limits that a page does not name.
+func (h holds) OtherLimits() int64 { return int64(len(h.Limited) - len(h.ShownLimits())) }
+
 // MayExpire reports whether one of the messages expires, or that is unknown.
 func (c confirmation) MayExpire() bool { return !c.EarliestExpiry.IsZero() || c.ExpiryUnknown }
 

@@ -69,3 +69,28 @@ func TestARedriveNamesTheLimitsOfItsMessages(t *testing.T) {
 	exec(t, db, "UPDATE outbox SET expires_at = NULL")
 	require.Contains(t, pageText(get(t, h, "/redrive?tenant=acme")), "is limited to 60/min. Its messages are sent no faster.")
 }
+
+func TestALimitWithALongReasonCanBeChanged(t *testing.T) {
+	h, db := open(t, Options{Actor: func(*http.Request) string { return "ana" }})
+	limit := outbox.TenantRate{Topic: "email", TenantID: "acme", PerSecond: 1, Note: strings.Repeat("é", 200)}
+	require.NoError(t, outbox.SetRate(db, limit))
+	visit(t, h, "/lanes").press("Change…", "Set the rate")
+	rates, err := outbox.Plugin{}.Rates(db)
+	require.NoError(t, err)
+	require.Equal(t, "ana: "+strings.Repeat("é", 150), rates[0].Note)
+}
+
+func TestARedriveNamesOnlyAFewOfManyLimits(t *testing.T) {
+	h, db := open(t, Options{})
+	reject(t, db, 2)
+	for i := range int64(25) {
+		require.NoError(t, outbox.SetRate(db, outbox.TenantRate{Topic: "email", TenantID: itoa(i), PerSecond: 1}))
+	}
+	require.Len(t, getJSON(t, h, "/redrive")["limited"], 25)
+	confirmation := get(t, h, "/redrive")
+	result := get(t, h, postForm(t, h, "/redrive", hiddenFields(confirmation)))
+	for _, page := range []string{pageText(confirmation), pageText(result)} {
+		require.Equal(t, 10, strings.Count(page, "is limited to"))
+		require.Contains(t, page, "15 more limits can apply. Show all limits")
+	}
+}

@@ -41,10 +41,14 @@ func (c *call) notePace(p pace, n int64) (outlasts bool) {
 			"turn are never sent; all are due in time with --rate %.0f or more",
 			stamp(&p.expiry.At), needed)
 	}
-	for _, l := range p.limits {
-		var risk string
-		if !p.expiry.At.IsZero() {
-			risk = "; messages may expire behind that limit, and are then never sent"
+	var risk string
+	if !p.expiry.At.IsZero() {
+		risk = "; messages may expire behind that limit, and are then never sent"
+	}
+	for i, l := range p.limits {
+		if i == health.NamedLimits && !p.ofTenant { // a tenant has at most one for each topic
+			c.note(`further limits that can apply: %d; see "outbox rate"`, len(p.limits)-i)
+			break
 		}
 		c.note(`tenant %s in topic %s is limited to %g per second%s; see "outbox rate"`,
 			clean(l.TenantID), clean(l.Topic), l.PerSecond, risk)

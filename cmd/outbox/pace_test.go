@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,5 +27,19 @@ func TestARedriveNamesTheLimitBehindWhichMessagesExpire(t *testing.T) {
 		r.exits(exitOK, "rate", "--topic", "sms", "--tenant", "acme", "--remove")
 		require.Contains(r, r.ok("operations"), "limit removed")
 		r.ok("redrive", "--tenant", "acme")
+	})
+}
+
+func TestARedriveNamesOnlyAFewOfManyLimits(t *testing.T) {
+	each(t, func(r *rig) {
+		ids := r.enqueue(outbox.Message{Topic: "sms"})
+		r.change(failed(), ids...)
+		r.change(diedToday(), ids...)
+		for i := range 12 {
+			r.exits(exitOK, "rate", "--topic", "sms", "--tenant", strconv.Itoa(i), "--per-second", "1")
+		}
+		notes := r.exits(exitOK, "redrive", "--topic", "sms", "--dry-run").stderr
+		require.Equal(r, 10, strings.Count(notes, "is limited to"))
+		require.Contains(r, notes, "further limits that can apply: 2")
 	})
 }

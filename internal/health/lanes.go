@@ -40,6 +40,9 @@ func LaneOf(m outbox.Record) outbox.Lane {
 	return outbox.Lane{Topic: m.Topic, TenantID: m.TenantID, Type: m.Type}
 }
 
+// NamedLimits is how many limits a page or a command names. Every tenant can have one.
+const NamedLimits = 10
+
 // Limits returns those of the rates whose lanes pass a test.
 func Limits(rates []outbox.TenantRate, test func(outbox.Lane) bool) (limits []outbox.TenantRate) {
 	for _, r := range rates {
