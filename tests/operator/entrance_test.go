@@ -96,6 +96,10 @@ var entrants = append(slices.Clone(changers), []entrant{
 		}
 		return 1, err
 	}},
+	{"CountExpired", "status = 'expired', dead_at = created_at", func(db *gorm.DB, f outbox.Filter) (int64, error) {
+		n, _, err := health.CountExpired(db, outbox.Plugin{}, f)
+		return n, err
+	}},
 	{"StatsByPeriod", died, func(db *gorm.DB, f outbox.Filter) (int64, error) {
 		now := time.Now()
 		stats, err := outbox.StatsByPeriod(db, outbox.PeriodOptions{
@@ -219,7 +223,7 @@ var takeNoFilter = []string{"Get", "Explain", "Revise", "Search for a text", "St
 // onlyCount lists the entrants that return numbers, groups or a time, but no record.
 var onlyCount = []string{
 	"Count", "Remaining", "Failing", "Failures", "FailuresByCause", "FailuresByTenant",
-	"FailuresByTenant waiting", "EarliestExpiry",
+	"FailuresByTenant waiting", "EarliestExpiry", "CountExpired",
 }
 
 func TestNoFunctionReturnsRecordsForAnEmptyValue(t *testing.T) {
