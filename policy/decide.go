@@ -11,7 +11,7 @@ const (
 	StatusProcessing Status = "processing" // claimed: a worker holds its lease
 	StatusSent       Status = "sent"       // accepted by the transport
 	StatusRejected   Status = "rejected"   // failed permanently
-	StatusFailed     Status = "failed"     // no attempts left
+	StatusFailed     Status = "failed"     // given up, although its last error was not permanent
 	StatusCancelled  Status = "cancelled"  // cancelled by the application before it was sent
 	StatusExpired    Status = "expired"    // not sent before its expiry time
 )

@@ -20,6 +20,9 @@ var scheduleChecks = []check{
 	{"keeps its place through a retry", checkOrderAfterRetry},
 	{"may end", checkExpiry},
 	{"may end while a message waits for a worker", checkExpiryInQueue},
+	{"fails a message whose retry would be too late, if its topic asks for that", checkFailBeforeExpiry},
+	{"fails a throttled message in time, but not those that are held", checkFailBeforeExpiryWhenThrottled},
+	{"lets the other messages expire", checkExpiryDespiteFailBeforeExpiry},
 }
 
 func checkSchedule(t *testing.T, db *gorm.DB) {
