@@ -12,13 +12,17 @@ func TestInterpret(t *testing.T) {
 		{Lost: true, Permanent: true}: {
 			"bounced", "bounced Permanent/General", "bounced Permanent/Suppressed", "bounced bounce",
 			"bounced bounce/5.1.1", "bounced HardBounce", "bounced BadEmailAddress", "bounced 550",
-			"complained OnAccountSuppressionList",
+			"complained OnAccountSuppressionList", "failed suppressed", "failed Bounced_Address",
+			"failed Spam_Reporting_Address", "failed Invalid", "failed suppress-bounce",
+			"failed suppress-complaint",
 		},
 		{Lost: true}: {
 			"failed", "failed 131026", "failed old", "bounced Transient/MailboxFull",
 			"bounced Transient/MessageTooLarge", "bounced Undetermined/Undetermined",
 			"bounced Transient/General/failed", "bounced Temporary", "bounced Temporary/MailboxFull",
 			"bounced blocked", "bounced blocked/5.7.1", "bounced SoftBounce", "bounced DMARCPolicy",
+			"failed suppressed/copies", "failed Unsubscribed_Address", "failed suppress-unsubscribe",
+			"failed Invalid_SMTPAPI_header",
 		},
 		{Permanent: true}: {"complained", "complained abuse"},
 		{}: {

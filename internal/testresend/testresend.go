@@ -141,9 +141,10 @@ func (a *Account) post(r *http.Request, body string) response {
 // validate returns the refusal of a single email or a strict batch, or nil.
 func (a *Account) validate(emails []Email) *response {
 	var r response
-	switch {
-	case slices.ContainsFunc(emails, Email.malformed):
-		r = refusal(http.StatusUnprocessableEntity, "validation_error", "An address is invalid.")
+	switch bad := slices.IndexFunc(emails, Email.malformed); {
+	case bad >= 0:
+		r = refusal(http.StatusUnprocessableEntity, "validation_error",
+			"Invalid `"+emails[bad].malformedField()+"` field. An address is malformed.")
 	case slices.ContainsFunc(emails, a.rules.forbids):
 		r = refusal(http.StatusForbidden, "validation_error", "The domain is not verified.")
 	default:

@@ -60,7 +60,7 @@ func TestResendsRejectionsInARowAreFinalIfClassesSaySo(t *testing.T) {
 				types[i] = malformedEmail
 			}
 			m.enqueue(30, types)
-			require.Equal(m, rejected, m.processWith(policy.CategoryRejected, class))
+			require.Equal(m, rejected, m.processWith(policy.CategoryNumber, class))
 			require.Equal(m, 30-rejected, m.count("status = 'pending'"))
 		})
 	}

@@ -159,3 +159,32 @@ func TestCopiesKeepAnEmailWithinPostmarksLimitForMetadata(t *testing.T) {
 		require.Contains(t, metadata, "outbox")
 	}
 }
+
+func TestAnAddressOnASuppressionListIsBad(t *testing.T) {
+	for _, c := range []struct {
+		provider, reason     string
+		alone, despiteCopies bool
+	}{
+		{"resend", "", true, false}, // it may name the recipient although a copy is on the list
+		{"sendgrid", "Bounced Address", true, true},
+		{"sendgrid", "Spam Reporting Address", true, true},
+		{"sendgrid", "Invalid", true, true},
+		{"sendgrid", "Unsubscribed Address", false, false},
+		{"sendgrid", "Invalid SMTPAPI header", false, false},
+		{"mailgun", "suppress-bounce", true, true},
+		{"mailgun", "suppress-complaint", true, true},
+		{"mailgun", "suppress-unsubscribe", false, false},
+	} {
+		t.Run(c.provider+" "+c.reason, func(t *testing.T) {
+			flagged := func(m email.Message, address string, undelivered int) bool {
+				s := providers[c.provider].send(t, customerID, m)
+				s.after(event{outcome: withheld, address: address, reason: c.reason})
+				require.Equal(t, undelivered, s.undelivered)
+				return rig.Records(t, s.db)[0].BadAddress()
+			}
+			require.Equal(t, c.alone, flagged(plain, asReported, 1))
+			require.Equal(t, c.despiteCopies, flagged(invoice, asReported, 1))
+			require.False(t, flagged(invoice, archive, 0))
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package mailapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -82,6 +83,7 @@ const (
 	bounced
 	complained
 	failedAsAWhole
+	withheld // for the event's reason
 )
 
 // event is what a provider reports about one address.
@@ -89,7 +91,8 @@ type event struct {
 	outcome int
 	address string
 	at      time.Time
-	bare    bool // it lacks the values or the headers of the email
+	bare    bool   // it lacks the values or the headers of the email
+	reason  string // in the provider's words
 }
 
 // reporter posts the event of the email that a provider has accepted, and returns the status.
@@ -159,7 +162,7 @@ func resendByAPI(t *testing.T) (email.Sender, reporter) {
 		h, err := resend.StatusHandler(resend.StatusConfig{DB: db, Secrets: []string{secret}})
 		require.NoError(t, err)
 		body := toJSON(object{
-			"type":       []string{"email.delivered", "email.bounced", "email.complained", "email.failed"}[e.outcome],
+			"type":       "email." + []string{"delivered", "bounced", "complained", "failed", "suppressed"}[e.outcome],
 			"created_at": e.at,
 			"data": object{
 				"email_id": givenID, "to": []string{e.address}, "tags": parse[object](t, m.requests()[0].body)["tags"],
@@ -207,8 +210,8 @@ func sendgridBySMTP(t *testing.T) (email.Sender, reporter) {
 		})
 		require.NoError(t, err)
 		fields := object{
-			"event": []string{"delivered", "bounce", "spamreport"}[e.outcome],
-			"email": e.address, "timestamp": e.at.Unix(),
+			"event": []string{"delivered", "bounce", "spamreport", withheld: "dropped"}[e.outcome],
+			"email": e.address, "timestamp": e.at.Unix(), "reason": e.reason,
 		}
 		if e.bare {
 			fields["smtp-id"] = s.header.Get("Message-ID")
@@ -231,8 +234,9 @@ func mailgunBySMTP(t *testing.T) (email.Sender, reporter) {
 		h, err := mailgun.StatusHandler(mailgun.StatusConfig{DB: db, SigningKeys: []string{"key"}})
 		require.NoError(t, err)
 		fields := object{
-			"event":    []string{"delivered", "failed", "complained", "rejected"}[e.outcome],
-			"severity": "permanent", "reason": "bounce", "recipient": e.address, "timestamp": e.at.Unix(),
+			"event":    []string{"delivered", "failed", "complained", "rejected", "failed"}[e.outcome],
+			"severity": "permanent", "reason": cmp.Or(e.reason, "bounce"),
+			"recipient": e.address, "timestamp": e.at.Unix(),
 			"message": object{"headers": object{"message-id": strings.Trim(s.header.Get("Message-ID"), "<>")}},
 		}
 		if !e.bare {

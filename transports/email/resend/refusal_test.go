@@ -4,11 +4,14 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/stretchr/testify/require"
 )
 
@@ -147,4 +150,24 @@ func TestAMalformedKeyIsNoMalformedMail(t *testing.T) {
 	require.Equal(t, &policy.Failure{
 		Category: policy.CategoryCredentials, Class: policy.Transient, Code: "invalid_api_key", RetryAfter: time.Minute,
 	}, err)
+}
+
+func TestOnlyARefusedRecipientIsABadAddress(t *testing.T) {
+	sender := newSender(t, startProvider(t).URL).(email.BatchSender)
+	es := []email.Email{message(), message(), message(), message()}
+	es[0].To.Address, es[1].From.Address, es[2].ReplyTo.Address = "ana@yahoo", "shop@shop", "help@shop"
+	for i := range es {
+		es[i].ProviderKey = strconv.Itoa(i)
+	}
+	want := []string{"number", "rejected", "rejected", "sent"}
+
+	batched, err := sender.SendBatch(t.Context(), es)
+	require.NoError(t, err)
+	require.Equal(t, want, categories(batched))
+
+	alone := make([]outbox.BatchResult, len(es))
+	for i, e := range es {
+		_, alone[i].Err = sender.Send(t.Context(), e)
+	}
+	require.Equal(t, want, categories(alone))
 }
