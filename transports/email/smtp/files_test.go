@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"mime"
 	"mime/multipart"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -122,5 +123,32 @@ func TestTheLinesOfAFile(t *testing.T) {
 			want += base64.StdEncoding.EncodeToString(line) + "\r\n"
 		}
 		require.True(t, strings.Contains(server.got()[i].content, want+"\r\n--"), size)
+	}
+}
+
+func TestANameThatIsNotASCIIIsAlsoInTheContentType(t *testing.T) {
+	server := startServer(t, false, nil)
+	sender := plainSender(t, server.port)
+	long := strings.Repeat("ñ", 98) + ".txt"
+	for i, c := range []struct{ name, given, want string }{
+		{"Rechnung für Ana.pdf", "application/pdf", "Rechnung für Ana.pdf"},
+		{long, "text/plain; charset=utf-8", long},
+		{"für.txt", "text/plain; username=ana", "für.txt"},
+		{"für.pdf", "application/pdf; name=own.pdf", "own.pdf"},
+		{"invoice.pdf", "application/pdf", ""},
+	} {
+		e := mail()
+		e.Files = []email.File{{Name: c.name, ContentType: c.given, Content: []byte("x")}}
+		_, err := sender.Send(t.Context(), e)
+		require.NoError(t, err)
+
+		header := regexp.MustCompile(`Content-Type: (` + c.given + `[ -~]*)\r\n`).
+			FindStringSubmatch(server.got()[i].content)
+		require.NotNil(t, header, c.name)
+		_, parameters, err := mime.ParseMediaType(header[1])
+		require.NoError(t, err)
+		name, err := new(mime.WordDecoder).DecodeHeader(parameters["name"])
+		require.NoError(t, err)
+		require.Equal(t, c.want, name)
 	}
 }
