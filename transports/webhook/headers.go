@@ -32,7 +32,7 @@ func (t *Transport) addHeaders(ctx context.Context, h http.Header, d outbox.Deli
 	if t.cfg.Headers == nil {
 		return nil
 	}
-	headers, err := lookUp(ctx, d, "Headers", t.cfg.Headers)
+	headers, err := lookUp(ctx, d, "Headers", "headers_error", t.cfg.Headers)
 	if err != nil {
 		return err
 	}
@@ -78,16 +78,15 @@ func invalidValue(value string) bool {
 }
 
 // lookUp calls f, the function of the application in the Config field with that name. It recovers
-// panics. The failure is transient unless f returns its own failure, because the message itself may
-// be valid.
+// panics. Unless f returns its own failure, the failure has the given code and is transient,
+// because the message itself may be valid.
 func lookUp[T any](
-	ctx context.Context, d outbox.Delivery, name string,
+	ctx context.Context, d outbox.Delivery, name, code string,
 	f func(context.Context, outbox.Delivery) (T, error),
 ) (found T, err error) {
 	failed := func(err error) error {
 		return &policy.Failure{
-			Category: policy.CategoryCredentials, Code: strings.ToLower(name) + "_error",
-			Class: policy.Transient, Err: err,
+			Category: policy.CategoryCredentials, Code: code, Class: policy.Transient, Err: err,
 		}
 	}
 	defer func() {

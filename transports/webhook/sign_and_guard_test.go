@@ -2,6 +2,8 @@ package webhook
 
 import (
 	"context"
+	"crypto/ed25519"
+	"encoding/base64"
 	"errors"
 	"net"
 	"net/http"
@@ -19,16 +21,28 @@ func TestSignature(t *testing.T) {
 	for secret, want := range map[string]string{
 		"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw": "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=",
 		"MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw":       "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=",
-		"whsk_6Xb/dCcHpPea21PS1N9VY/NZW723CEc77N4rJCubMbfVKIDij2HKpMKkioLlX0dRqSKJp4AJ6p9lMicMFs6Kvg==": "v1a," +
-			"hnO3f9T8Ytu9HwrXslvumlUpqtNVqkhqw/enGzPCXe5BdqzCInXqYXFymVJaA7AZdpXwVLPo3mNl8EM+m7TBAg==",
 	} {
-		got, ok := signWith(secret, text)
+		got, ok := signWith(secret, "", text)
 		require.True(t, ok)
 		require.Equal(t, want, got)
 	}
 	key, ok := decodeSecret("the-secret-of-2019")
 	require.True(t, ok)
 	require.Equal(t, "the-secret-of-2019", string(key))
+}
+
+// TestSignatureByAPrivateKey uses the example of the specification, with its key in both forms.
+func TestSignatureByAPrivateKey(t *testing.T) {
+	const text = `msg_2KWPBgLlAfxdpx2AI54pPJ85f4W.1674087231.{"type":"contact.created",` +
+		`"timestamp":"2022-11-03T20:26:10.344522Z","data":{"id":"1f81eb52-5198-4599-803e-771906343485"}}`
+	const want = "v2a,kG9XaxZjAEpKB8KeQQb5G1Xp73YH5Rf5gxoWe7cg1kYMiyspdtZXe9w+dAwKeOurAwxfqmlOG/QR4m9s37DzAg=="
+	seed, err := base64.StdEncoding.DecodeString("4uKPjji/dhB8w6GW3YYDnIMYvXcdHrvH6lidTr4Z+EY=")
+	require.NoError(t, err)
+	for _, key := range [][]byte{seed, ed25519.NewKeyFromSeed(seed)} {
+		got, ok := signWith("whsk_"+base64.StdEncoding.EncodeToString(key), "ep_2fVZdC8Kx9TR4ZoCqHWt3NnLgRb", text)
+		require.True(t, ok)
+		require.Equal(t, want, got)
+	}
 }
 
 func TestReachable(t *testing.T) {

@@ -141,7 +141,15 @@ func TestSecretsAreLookedUpForEachDelivery(t *testing.T) {
 			policy.Failure{Category: "credentials", Code: "bad_secret"}, policy.Transient,
 		},
 		"a part of a private key": {
-			fixed("whsk_6Xb/dCcHpPea21PS1N9VY/NZW723CEc77N4rJCubMbc="),
+			fixed("whsk_" + strings.Repeat("A", 40)),
+			policy.Failure{Category: "credentials", Code: "bad_secret"}, policy.Transient,
+		},
+		"a private key of 48 bytes": {
+			fixed("whsk_" + strings.Repeat("A", 64)),
+			policy.Failure{Category: "credentials", Code: "bad_secret"}, policy.Transient,
+		},
+		"a private key whose halves do not match": {
+			fixed("whsk_" + strings.Repeat("A", 86) + "=="),
 			policy.Failure{Category: "credentials", Code: "bad_secret"}, policy.Transient,
 		},
 		"no base64": {
@@ -173,6 +181,7 @@ func TestSecretsAreLookedUpForEachDelivery(t *testing.T) {
 			e := newEndpoint(t)
 			cfg := e.config()
 			cfg.Secrets = c.secrets
+			cfg.EndpointID = func(context.Context, outbox.Delivery) (string, error) { return "ep_1", nil }
 			err := send(t, newTransport(t, cfg), e.URL)
 			require.Equal(t, c.class, policy.Classify(err))
 			got := failure(t, err)
@@ -182,6 +191,40 @@ func TestSecretsAreLookedUpForEachDelivery(t *testing.T) {
 			}
 			require.Equal(t, c.want, got)
 			require.Empty(t, e.received())
+		})
+	}
+}
+
+func TestOnlyAPrivateKeyNeedsAnEndpointID(t *testing.T) {
+	type lookup = func(context.Context, outbox.Delivery) (string, error)
+	returning := func(id string, err error) lookup {
+		return func(context.Context, outbox.Delivery) (string, error) { return id, err }
+	}
+	for name, c := range map[string]struct {
+		lookup lookup
+		code   string
+	}{
+		"no lookup": {nil, "no_endpoint_id"},
+		"empty":     {returning("", nil), "no_endpoint_id"},
+		"a URL":     {returning("https://acme.invalid/hooks", nil), "bad_endpoint_id"},
+		"error":     {returning("ep_1", errors.New("down")), "endpoint_id_error"},
+		"panic":     {func(context.Context, outbox.Delivery) (string, error) { panic(secret) }, "endpoint_id_error"},
+		"own answer": {
+			returning("", &policy.Failure{Category: policy.CategoryCredentials, Code: "not_ready"}), "not_ready",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := newEndpoint(t)
+			cfg := e.config()
+			cfg.EndpointID, cfg.Secrets = c.lookup, fixed(secret, "whsk_"+strings.Repeat("A", 43)+"=")
+			err := send(t, newTransport(t, cfg), e.URL)
+			require.Equal(t, policy.Transient, policy.Classify(err))
+			require.Equal(t, policy.CategoryCredentials, failure(t, err).Category)
+			require.Equal(t, c.code, failure(t, err).Code)
+			require.Empty(t, e.received())
+
+			cfg.Secrets = fixed(secret)
+			require.NoError(t, send(t, newTransport(t, cfg), e.URL))
 		})
 	}
 }
