@@ -7,19 +7,35 @@ import (
 	"gorm.io/gorm"
 )
 
+// emailsTo selects a customer's emails, whichever addresses they went to.
 func emailsTo(c Customer) outbox.Filter {
-	return outbox.Filter{TenantID: c.TenantID, Topic: "email", Recipient: fmt.Sprint(c.ID)}
+	return outbox.Filter{
+		TenantID:  c.TenantID,
+		Topic:     "email",
+		Recipient: fmt.Sprint(c.ID),
+	}
 }
 
 // History returns the emails that were sent to a customer, starting with the last one enqueued.
-func History(db *gorm.DB, c Customer) (sent []outbox.Record, err error) {
-	o := outbox.ListOptions{Filter: emailsTo(c), Reveal: true}
-	o.Filter.Statuses = []outbox.Status{outbox.StatusSent}
+// c needs its ID and its TenantID.
+func History(db *gorm.DB, c Customer) ([]outbox.Record, error) {
+	if c.TenantID == "" {
+		return nil, errNoTenant
+	}
+
+	options := outbox.ListOptions{Filter: emailsTo(c), Reveal: true}
+	options.Filter.Statuses = []outbox.Status{outbox.StatusSent}
+
+	var sent []outbox.Record
 	for {
-		page, err := outbox.List(db, o)
-		if err != nil || len(page) == 0 {
-			return sent, err
+		page, err := outbox.List(db, options)
+		if err != nil {
+			return nil, err
 		}
-		sent, o.After = append(sent, page...), page[len(page)-1]
+		if len(page) == 0 {
+			return sent, nil
+		}
+		sent = append(sent, page...)
+		options.After = page[len(page)-1]
 	}
 }

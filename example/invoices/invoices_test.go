@@ -101,12 +101,13 @@ func TestAPaymentIsBookedOnce(t *testing.T) {
 	require.NoError(t, s.db.Take(&inv).Error)
 	require.EqualValues(t, 5000, inv.PaidCents)
 	s.pay("too much", inv, 100)
-	require.NoError(t, MoveDueDate(s.db, "north", inv.ID, time.Now()))
+	require.NoError(t, MoveDueDate(s.db, "north", inv.ID, time.Now().Add(day)))
 	require.Equal(t, []string{ana + ": Receipt for invoice A-1"}, s.after(0))
 	require.Empty(t, s.after(30*day))
 	require.Equal(t, []string{`/north invoice.paid map[customer:1 invoice:1]`}, s.hooks[1:])
 
 	require.Equal(t, http.StatusBadRequest, s.post("/payments", Payment{"", "north", inv.ID, 1}))
+	require.Equal(t, http.StatusBadRequest, s.post("/payments", Payment{"part", "", inv.ID, 1}))
 	require.Equal(t, http.StatusInternalServerError, s.post("/payments", Payment{"other", "south", inv.ID, 1}))
 }
 
@@ -129,7 +130,7 @@ func TestTheInvoiceReachesTheCorrectedAddressBeforeAnyReminder(t *testing.T) {
 				s.bounce(s.emails[0], c.bounce)
 			}
 			require.Equal(t, c.flagged, s.flagged(customer))
-			require.Empty(t, s.after(4*day), "the first reminder is suppressed")
+			require.Empty(t, s.after(4*day), "the first reminder is suppressed or refused")
 
 			require.NoError(t, SetEmail(s.db, "north", customer.ID, ana))
 			require.False(t, s.flagged(customer))
@@ -216,7 +217,7 @@ func TestNobodyWhoHasPaidIsDunnedAfterAnOutage(t *testing.T) {
 	suppressed, waiting := s.issue(bounced, "P-1", 0), s.issue(s.customer("north", "bo@example.com"), "P-2", 0)
 	s.issue(s.customer("north", ana), "A-1", 0)
 	s.after(0)
-	require.NoError(t, s.db.Model(&bounced).Update("bad_email", true).Error)
+	require.NoError(t, s.db.Model(&bounced).Updates(Customer{BadEmail: true, Bounced: true}).Error)
 
 	s.setDown(true)
 	require.Empty(t, s.after(4*day))

@@ -1,6 +1,9 @@
 package invoices
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -13,41 +16,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/glebarez/sqlite"
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
 	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
-	"github.com/gorm-outbox/outbox/transports/email"
 	"github.com/gorm-outbox/outbox/transports/email/postmark"
 	"github.com/gorm-outbox/outbox/transports/webhook"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
+	"gorm.io/plugin/dbresolver"
 )
-
-// setUp is what a program does at its start. It then passes the result to outbox.NewProcessor.
-func setUp(
-	db *gorm.DB, mux *http.ServeMux, account postmark.Config, password string, hooks webhook.Config,
-) (cfg outbox.ProcessorConfig, err error) {
-	if err := db.Use(Plugin); err != nil {
-		return cfg, err
-	}
-	if err := db.AutoMigrate(&Tenant{}, &Customer{}, &Invoice{}); err != nil {
-		return cfg, err
-	}
-	reports, err := postmark.StatusHandler(postmark.StatusConfig{
-		DB: db, Username: "postmark", Password: password,
-	})
-	if err != nil {
-		return cfg, err
-	}
-	mux.Handle("POST /reports/postmark", reports)
-	mux.Handle("POST /payments", PaymentHandler(db)) // behind a check of the signature
-	sender, err := postmark.New(account)
-	if err != nil {
-		return cfg, err
-	}
-	return Config(db, email.Config{From: "billing@example.com", Sender: sender}, hooks)
-}
 
 // service is the package on SQLite, with an imitation of Postmark and of the tenants' endpoints.
 type service struct {
@@ -56,10 +35,14 @@ type service struct {
 	mux *http.ServeMux
 	cfg outbox.ProcessorConfig
 
-	mu     sync.Mutex
-	down   bool // Postmark and the endpoints respond with 503
-	emails []posted
-	hooks  []string // the path, the type and the data of each
+	secrets map[string]string // by the path of the endpoint that verifies with it
+
+	mu       sync.Mutex
+	down     bool         // Postmark and the endpoints respond with 503
+	refusing bool         // Postmark refuses every recipient
+	onAccept func(posted) // if set, runs before Postmark responds
+	emails   []posted
+	hooks    []string // the path, the type and the data of each
 }
 
 // posted is an email as Postmark gets it.
@@ -75,20 +58,27 @@ type posted struct {
 const inactive = "inactive@example.com" // Postmark refuses it
 
 func newService(t *testing.T) *service {
-	s := &service{T: t, db: sqlitetest.OpenEmpty(t), mux: http.NewServeMux()}
+	s := &service{T: t, db: sqlitetest.OpenEmpty(t), mux: http.NewServeMux(), secrets: map[string]string{}}
 	server := httptest.NewServer(http.HandlerFunc(s.respond))
 	t.Cleanup(server.Close)
 	at := netip.MustParseAddrPort(server.Listener.Addr().String())
 	var err error
-	s.cfg, err = setUp(s.db, s.mux, postmark.Config{ServerToken: "token", BaseURL: server.URL}, "password",
-		webhook.Config{
-			AllowHTTP: true, Ports: []int{int(at.Port())},
+	s.cfg, err = SetUp(s.db, s.mux, Settings{
+		From:           "billing@example.com",
+		Postmark:       postmark.Config{ServerToken: "token", BaseURL: server.URL},
+		ReportPassword: "password",
+		Webhooks: webhook.Config{
+			AllowHTTP:       true,
+			Ports:           []int{int(at.Port())},
 			AllowedNetworks: []netip.Prefix{netip.PrefixFrom(at.Addr(), at.Addr().BitLen())},
-		})
+		},
+		CheckSignature: checkSignature,
+	})
 	require.NoError(t, err)
 	for _, id := range []string{"north", "south"} {
 		secret := "whsec_" + strings.Repeat(id[:4], 8)
 		require.NoError(t, s.db.Create(&Tenant{id, server.URL + "/" + id, secret}).Error)
+		s.secrets["/"+id] = secret
 	}
 	return s
 }
@@ -108,15 +98,27 @@ func (s *service) respond(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.URL.Path != "/email":
 		assert.NoError(s, json.Unmarshal(body, &event))
-		assert.NotEmpty(s, r.Header.Get("webhook-signature"))
+		assert.Equal(s, s.signature(r, body), r.Header.Get("webhook-signature"))
 		s.hooks = append(s.hooks, fmt.Sprintf("%s %s %v", r.URL.Path, event.Type, event.Data))
-	case assert.NoError(s, json.Unmarshal(body, &e)) && bare(e.To) == inactive:
+	case assert.NoError(s, json.Unmarshal(body, &e)) && (s.refusing || bare(e.To) == inactive):
 		w.WriteHeader(http.StatusUnprocessableEntity)
-		fmt.Fprintf(w, `{"ErrorCode": 406, "Message": "Found inactive addresses: %s."}`, inactive)
+		fmt.Fprintf(w, `{"ErrorCode": 406, "Message": "Found inactive addresses: %s."}`, bare(e.To))
 	default:
 		s.emails = append(s.emails, e)
+		if s.onAccept != nil {
+			s.onAccept(e)
+		}
 		fmt.Fprintf(w, `{"MessageID": %q}`, e.Metadata["outbox"])
 	}
+}
+
+// signature returns the signature that an endpoint expects, according to Standard Webhooks.
+func (s *service) signature(r *http.Request, body []byte) string {
+	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(s.secrets[r.URL.Path], "whsec_"))
+	assert.NoError(s, err)
+	mac := hmac.New(sha256.New, key)
+	fmt.Fprintf(mac, "%s.%s.%s", r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp"), body)
+	return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
 func bare(mailbox string) string {
@@ -130,6 +132,12 @@ func (s *service) setDown(down bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.down = down
+}
+
+func (s *service) setRefusing(refusing bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusing = refusing
 }
 
 // after lets d pass in the outbox, delivers, and returns the address and subject of each new email.
@@ -185,6 +193,7 @@ func (s *service) post(path string, body any) (status int) {
 	assert.NoError(s, err)
 	r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(string(text)))
 	r.SetBasicAuth("postmark", "password")
+	r.Header.Set("Signature", "valid")
 	w := httptest.NewRecorder()
 	s.mux.ServeHTTP(w, r)
 	return w.Code
@@ -196,13 +205,52 @@ func (s *service) pay(id string, inv Invoice, cents int64) {
 
 // bounce reports a bounce of an email as Postmark does.
 func (s *service) bounce(e posted, kind string) {
-	require.Equal(s, http.StatusOK, s.post("/reports/postmark", map[string]any{
+	assert.Equal(s, http.StatusOK, s.post("/reports/postmark", map[string]any{
 		"RecordType": "Bounce", "Type": kind, "BouncedAt": time.Now(), "Email": bare(e.To),
 		"MessageID": e.Metadata["outbox"], "Metadata": e.Metadata,
 	}))
 }
 
 func (s *service) flagged(c Customer) bool {
-	require.NoError(s, s.db.Take(&c).Error)
-	return c.BadEmail
+	return s.stored(c).BadEmail
+}
+
+// checkSignature stands in for the check that a payment provider's library would make.
+func checkSignature(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Signature") != "valid" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// stored returns the customer's row.
+func (s *service) stored(c Customer) Customer {
+	var row Customer
+	require.NoError(s, primary(s.Context(), s.db).Take(&row, c.ID).Error)
+	return row
+}
+
+// redrive does what "outbox redrive --all" does.
+func (s *service) redrive() {
+	_, err := outbox.Redrive(s.db, outbox.RedriveOptions{Filter: outbox.Filter{All: true}})
+	require.NoError(s, err)
+}
+
+// addStaleReplica sends reads to a copy of the tenants and customers, which never catches up.
+func (s *service) addStaleReplica() {
+	var tenants []Tenant
+	var customers []Customer
+	require.NoError(s, s.db.Find(&tenants).Error)
+	require.NoError(s, s.db.Find(&customers).Error)
+
+	replica := sqlitetest.OpenEmpty(s)
+	require.NoError(s, replica.AutoMigrate(&Tenant{}, &Customer{}, &Invoice{}))
+	require.NoError(s, replica.Create(tenants).Error)
+	require.NoError(s, replica.Create(customers).Error)
+	require.NoError(s, s.db.Use(dbresolver.Register(dbresolver.Config{
+		Replicas: []gorm.Dialector{&sqlite.Dialector{Conn: replica.ConnPool}},
+	})))
 }
