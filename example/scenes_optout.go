@@ -6,6 +6,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"gorm.io/gorm"
+	"gorm.io/plugin/dbresolver"
 )
 
 // OptOut is a customer who wants no emails.
@@ -18,12 +19,16 @@ type OptOut struct {
 func optedOut(db *gorm.DB) func(context.Context, outbox.Delivery) (string, error) {
 	return func(ctx context.Context, d outbox.Delivery) (reason string, err error) {
 		var found int64
-		err = db.WithContext(ctx).Model(&OptOut{}).Where("customer = ?", d.Recipient).
-			Count(&found).Error
-		if found > 0 {
-			reason = "opted_out"
+		// A replica may not have the opt-out yet. Without dbresolver, leave out the clause.
+		err = db.WithContext(ctx).Clauses(dbresolver.Write).Model(&OptOut{}).
+			Where("customer = ?", d.Recipient).Count(&found).Error
+		if err != nil {
+			return "", err
 		}
-		return reason, err
+		if found > 0 {
+			return "opted_out", nil
+		}
+		return "", nil
 	}
 }
 

@@ -41,7 +41,9 @@ func addEndpoint(db *gorm.DB, e Endpoint) (stored Endpoint, err error) {
 	if err := db.Clauses(clause.OnConflict{DoNothing: true}).Create(&e).Error; err != nil {
 		return stored, err
 	}
-	err = db.Take(&stored, "tenant_id = ? AND url = ?", e.TenantID, e.URL).Error
+	// A replica may not have the endpoint yet. Without dbresolver, leave out the clause.
+	err = db.Clauses(dbresolver.Write).
+		Take(&stored, "tenant_id = ? AND url = ?", e.TenantID, e.URL).Error
 	return stored, err
 }
 

@@ -12,7 +12,7 @@ import (
 	"gorm.io/plugin/dbresolver"
 )
 
-func TestAnEndpointIsRemovedOnlyIfThePrimaryLacksIt(t *testing.T) {
+func TestEndpointsAreReadFromThePrimary(t *testing.T) {
 	db, replica := sqlitetest.Open(t), sqlitetest.Open(t)
 	require.NoError(t, db.AutoMigrate(&Endpoint{}))
 	require.NoError(t, replica.AutoMigrate(&Endpoint{}))
@@ -20,11 +20,13 @@ func TestAnEndpointIsRemovedOnlyIfThePrimaryLacksIt(t *testing.T) {
 		Replicas: []gorm.Dialector{&sqlite.Dialector{Conn: replica.ConnPool}},
 	})))
 	d := outbox.Delivery{TenantID: "north", Recipient: "https://erp.north.invalid"}
-	require.NoError(t, db.Create(&Endpoint{TenantID: d.TenantID, URL: d.Recipient, Secret: "new"}).Error)
+	added, err := addEndpoint(db, Endpoint{TenantID: d.TenantID, URL: d.Recipient})
+	require.NoError(t, err)
+	require.Contains(t, added.Secret, "whsec_")
 
 	secrets, err := endpointSecrets(db, d)
 	require.NoError(t, err)
-	require.Equal(t, []string{"new"}, secrets)
+	require.Equal(t, []string{added.Secret}, secrets)
 
 	removeEndpoint(db, d)
 	_, err = endpointSecrets(db, d)
