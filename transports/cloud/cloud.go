@@ -3,7 +3,8 @@
 // amazonses sends email through Amazon SES. A program compiles only the clients of the packages
 // that it imports.
 //
-// Together they form a separate module, so the core does not depend on these clients.
+// They form a separate module, so the core does not depend on these clients. Package google is a
+// module of its own, so that the others do not raise an application's gRPC and OpenTelemetry.
 package cloud
 
 // Attributes set on every message, in addition to the message's own headers and content-type. Empty
