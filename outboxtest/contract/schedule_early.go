@@ -57,16 +57,17 @@ func checkFailBeforeExpiry(t *testing.T, db *gorm.DB) {
 func checkFailBeforeExpiryWhenThrottled(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	cfg, sms := failingEarly(policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: 10 * time.Minute}, nil)
-	cfg.Concurrency, cfg.BatchSize = 1, 1
 	p := newProcessor(t, db, cfg)
-	all := ids(enqueue(t, db, expiring("refused", 5*time.Minute), expiring("held", 5*time.Minute)))
+	refused := enqueue(t, db, expiring("refused", 5*time.Minute))[0].ID
 	processAll(t, p)
 	require.Equal(t, []string{"refused failed"}, kinds(sms.Deliveries()))
-	require.Equal(t, 1, record(t, db, all[0]).Attempts)
+	require.Equal(t, 1, record(t, db, refused).Attempts)
 
+	held := enqueue(t, db, expiring("held", 5*time.Minute))[0].ID
+	processAll(t, p)
 	outboxtest.Elapse(t, db, 11*time.Minute)
 	processAll(t, p)
-	require.Equal(t, outbox.StatusExpired, record(t, db, all[1]).Status, "the provider's hold has applied")
+	require.Equal(t, outbox.StatusExpired, record(t, db, held).Status, "the provider's hold has applied")
 }
 
 func checkExpiryDespiteFailBeforeExpiry(t *testing.T, db *gorm.DB) {
