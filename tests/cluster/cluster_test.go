@@ -62,7 +62,49 @@ func TestCluster(t *testing.T) {
 	})
 	stop()
 	require.Equal(t, committed, len(mail.Deliveries()), "each message is sent once")
+	t.Run("the IDs of a batch", func(t *testing.T) { createTeams(t, nodes[1]) })
 	t.Run("the index of ordered claims", func(t *testing.T) { buildOrderedIndex(t, dbs[0]) })
+}
+
+type team struct {
+	ID      int64
+	Name    string
+	Members []member
+}
+
+type member struct {
+	ID, TeamID int64
+	Name       string
+}
+
+func (r *team) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return []outbox.Message{{Topic: "teams", Type: fmt.Sprint(r.Name, " ", r.ID)}}, nil
+}
+
+func (r *member) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return []outbox.Message{{Topic: "teams", Type: fmt.Sprint(r.Name, " ", r.ID, " ", r.TeamID)}}, nil
+}
+
+// createTeams creates batches on a node that skips the IDs of the other. Unless its dialector is
+// told not to, GORM lets MariaDB return the IDs.
+func createTeams(t *testing.T, node *mysqltest.Server) {
+	for _, noReturning := range []bool{false, true} {
+		config := mysql.Config{DSN: node.DSN("app"), DisableWithReturning: noReturning}
+		db := rig.OpenGorm(t, mysql.New(config), gorm.Config{})
+		require.NoError(t, db.Use(outbox.Plugin{SkipMigrate: true}))
+		require.NoError(t, db.AutoMigrate(&team{}, &member{}))
+		if os.Getenv("OUTBOX_CLUSTER") == "galera" {
+			require.Equal(t, 2, rig.Scalar[int](t, db, "SELECT @@auto_increment_increment"))
+		}
+		members := []member{{Name: "ana"}, {Name: "ben"}, {Name: "eva"}}
+		require.NoError(t, db.Create([]team{{Name: "red"}, {Name: "green"}, {Name: "blue", Members: members}}).Error)
+
+		var stored, declared []string
+		require.NoError(t, db.Raw(`SELECT concat(name, ' ', id) FROM teams
+			UNION ALL SELECT concat(name, ' ', id, ' ', team_id) FROM members`).Scan(&stored).Error)
+		require.NoError(t, db.Table("outbox").Where("topic = 'teams'").Pluck("type", &declared).Error)
+		require.ElementsMatch(t, stored, declared)
+	}
 }
 
 // buildOrderedIndex migrates a large table that lacks the index. On Galera, its build would stop

@@ -45,6 +45,29 @@ func TestEnqueueWithSQLMock(t *testing.T) {
 	}
 }
 
+func TestABatchOfModelsSendsSQLMockNoFurtherQuery(t *testing.T) {
+	conn, mock, err := sqlmock.New()
+	require.NoError(t, err)
+	defer conn.Close()
+	db, err := gorm.Open(mysql.New(mysql.Config{Conn: conn, SkipInitializeWithVersion: true}))
+	require.NoError(t, err)
+	require.NoError(t, db.Use(outbox.Plugin{SkipMigrate: true}))
+	mock.ExpectBegin()
+	mock.ExpectExec("INSERT INTO .?silent_rows").WillReturnResult(sqlmock.NewResult(1, 2))
+	mock.ExpectCommit()
+
+	rows := make([]silentRow, 2)
+	require.NoError(t, db.Create(rows).Error)
+	require.EqualValues(t, 2, rows[1].ID)
+	require.NoError(t, mock.ExpectationsWereMet())
+}
+
+type silentRow struct{ ID, Total int64 }
+
+func (*silentRow) OutboxMessages(context.Context, outbox.Change) ([]outbox.Message, error) {
+	return nil, nil
+}
+
 // failing is a driver that cannot connect, with an error that has no code.
 type failing struct{}
 
