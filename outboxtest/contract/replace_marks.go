@@ -102,6 +102,30 @@ func checkReplaceWaiting(t *testing.T, db *gorm.DB) {
 	require.Empty(t, deliverAll(t, db))
 }
 
+func checkReplaceSuppressed(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	drop := outbox.Decision{Drop: true, Code: "unlisted"}
+	cfg := decide(outboxtest.NewRecorder(), map[string]outbox.Decision{"price": drop, "latest": drop})
+	old := keyedUpdate("price", 100)
+	id := enqueue(t, db, old, keyedUpdate("latest", 7))[0].ID
+	require.Equal(t, 2, once(t, db, cfg).Suppressed)
+	enqueue(t, db, keyedUpdate("price", 120))
+	require.NotNil(t, record(t, db, id).ReplacedAt)
+
+	require.Zero(t, topicStats(t, db).Rejected, "neither is a failure")
+	require.Empty(t, must(outbox.Failures(db, outbox.Filter{All: true}))(t))
+	require.Zero(t, redriven(t, db, outbox.Filter{All: true}))
+	cancelSome(t, db, outbox.Filter{OrderingKey: "latest"}, 0)
+
+	require.Zero(t, redriven(t, db, outbox.Filter{IDs: []int64{id}}))
+	require.False(t, revise(t, db, id, outbox.Revision{Payload: 101}))
+	cancelSome(t, db, outbox.Filter{IdempotencyKey: old.IdempotencyKey}, 0)
+	require.False(t, enqueue(t, db, old)[0].New, "a repeat of its request displaces nothing")
+	suppressed := outbox.Filter{Category: string(policy.CategorySuppressed), Many: true}
+	require.EqualValues(t, 1, redriven(t, db, suppressed), "only the one without a successor")
+	require.ElementsMatch(t, []string{"120", "7"}, versions(deliverAll(t, db)))
+}
+
 func checkReplaceSentAgain(t *testing.T, db *gorm.DB) {
 	install(t, db)
 	old := enqueue(t, db, update("price", 100))[0].ID

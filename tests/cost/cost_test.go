@@ -81,6 +81,7 @@ var layouts = []layout{
 	{"with only old replaced records", outbox.Plugin{}, keepOnlyOld, []entry{
 		{"/{$}", inTime, get("/")}, {"/failures", bounded, get("/failures")},
 	}},
+	{"with suppressed records that have ordering keys", outbox.Plugin{}, keepOnlySuppressed, besideSuppressed},
 }
 
 func addMessageIndex(_ *database, t *testing.T, db *gorm.DB) {
@@ -113,6 +114,42 @@ func keepOnlyOld(d *database, t *testing.T, db *gorm.DB) {
 		"blocks_key": "false",
 	})
 	d.updateStatistics(t, db)
+}
+
+// keepOnlySuppressed leaves the suppressed records that stay in the indexes of failures.
+func keepOnlySuppressed(d *database, t *testing.T, db *gorm.DB) {
+	rig.Exec(t, db, "TRUNCATE TABLE outbox")
+	then := fmt.Sprintf(d.ago, "600")
+	d.insert(t, db, suppressed*d.scale, then, columns{
+		"status": "'rejected'", "last_error_category": "'suppressed'", "dead_at": then,
+		"type": "'price'", "ordering_key": "concat('product:', n)",
+	})
+	d.updateStatistics(t, db)
+}
+
+const suppressed = 2 * dead
+
+// Statistics read those records, but count none of them. Calls for one key read only its own.
+var besideSuppressed = []entry{
+	{"Stats", scans(2 * suppressed), func(w *world) error { return healthy(outbox.Stats(w.db)) }},
+	{"Backlog", scans(2 * suppressed), func(w *world) error { return healthy(outbox.Backlog(w.db)) }},
+	{"Failures", scans(suppressed), func(w *world) error {
+		groups, err := outbox.Failures(w.db, outbox.Filter{All: true})
+		return yes(len(groups) == 0, err)
+	}},
+	{"Enqueue: Replace", bounded, enqueue(price)},
+	{"Cancel: by topic and ordering key", bounded, inTx(func(_ *world, tx *gorm.DB) error {
+		return one(outbox.Cancel(tx, outbox.Filter{Topic: price.Topic, OrderingKey: price.OrderingKey}))
+	})},
+}
+
+func healthy(topics []outbox.TopicStats, err error) error {
+	for _, topic := range topics {
+		if topic.Rejected > 0 || topic.Rejecting {
+			return fmt.Errorf("suppressed messages count as failures: %+v", topic)
+		}
+	}
+	return err
 }
 
 func TestCostDoesNotGrowWithTheOutbox(t *testing.T) {
