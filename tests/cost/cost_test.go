@@ -77,11 +77,11 @@ var layouts = []layout{
 	{"with DeleteSent", outbox.Plugin{DeleteSent: true}, nil, singleOutcome},
 	{"with the index of message IDs", outbox.Plugin{}, addMessageIndex, byMessageID},
 	{"with Fair", outbox.Plugin{Fair: true}, addFairIndex, fair},
+	{"with suppressed records that have ordering keys", outbox.Plugin{Fair: true}, addSuppressed, besideSuppressed},
 	{"with Fair, and only paused records", outbox.Plugin{Fair: true}, keepOnlyPaused, fairDelivery},
 	{"with only old replaced records", outbox.Plugin{}, keepOnlyOld, []entry{
 		{"/{$}", inTime, get("/")}, {"/failures", bounded, get("/failures")},
 	}},
-	{"with suppressed records that have ordering keys", outbox.Plugin{}, keepOnlySuppressed, besideSuppressed},
 }
 
 func addMessageIndex(_ *database, t *testing.T, db *gorm.DB) {
@@ -116,36 +116,38 @@ func keepOnlyOld(d *database, t *testing.T, db *gorm.DB) {
 	d.updateStatistics(t, db)
 }
 
-// keepOnlySuppressed leaves the suppressed records that stay in the indexes of failures.
-func keepOnlySuppressed(d *database, t *testing.T, db *gorm.DB) {
-	rig.Exec(t, db, "TRUNCATE TABLE outbox")
+// addSuppressed adds records that stay in the indexes of failures, because they have ordering keys.
+func addSuppressed(d *database, t *testing.T, db *gorm.DB) {
 	then := fmt.Sprintf(d.ago, "600")
 	d.insert(t, db, suppressed*d.scale, then, columns{
 		"status": "'rejected'", "last_error_category": "'suppressed'", "dead_at": then,
-		"type": "'price'", "ordering_key": "concat('product:', n)",
+		"topic": "'" + stock.Topic + "'", "type": "'" + stock.Type + "'", "ordering_key": "concat('item:', n)",
 	})
 	d.updateStatistics(t, db)
 }
 
-const suppressed = 2 * dead
+const suppressed = dead
+
+var stock = outbox.Message{Topic: "stock", Type: "level", TenantID: "tenant-1", OrderingKey: "item:1", Replace: true}
 
 // Statistics read those records, but count none of them. Calls for one key read only its own.
 var besideSuppressed = []entry{
-	{"Stats", scans(2 * suppressed), func(w *world) error { return healthy(outbox.Stats(w.db)) }},
-	{"Backlog", scans(2 * suppressed), func(w *world) error { return healthy(outbox.Backlog(w.db)) }},
-	{"Failures", scans(suppressed), func(w *world) error {
-		groups, err := outbox.Failures(w.db, outbox.Filter{All: true})
+	{"Stats", scans(backlog + dead + suppressed), func(w *world) error { return noFailures(outbox.Stats(w.db)) }},
+	{"Backlog", scans(backlog + dead + suppressed), func(w *world) error { return noFailures(outbox.Backlog(w.db)) }},
+	{"Failures", scans(dead + suppressed), func(w *world) error {
+		groups, err := outbox.Failures(w.db, outbox.Filter{Topic: stock.Topic, Many: true})
 		return yes(len(groups) == 0, err)
 	}},
-	{"Enqueue: Replace", bounded, enqueue(price)},
+	{"Enqueue: Replace", bounded, enqueue(stock)},
 	{"Cancel: by topic and ordering key", bounded, inTx(func(_ *world, tx *gorm.DB) error {
-		return one(outbox.Cancel(tx, outbox.Filter{Topic: price.Topic, OrderingKey: price.OrderingKey}))
+		return one(outbox.Cancel(tx, outbox.Filter{Topic: stock.Topic, OrderingKey: stock.OrderingKey}))
 	})},
 }
 
-func healthy(topics []outbox.TopicStats, err error) error {
+// noFailures fails if the suppressed records count as failures of their topic.
+func noFailures(topics []outbox.TopicStats, err error) error {
 	for _, topic := range topics {
-		if topic.Rejected > 0 || topic.Rejecting {
+		if topic.Topic == stock.Topic && (topic.Rejected > 0 || topic.Rejecting) {
 			return fmt.Errorf("suppressed messages count as failures: %+v", topic)
 		}
 	}
