@@ -234,10 +234,15 @@ func (s *shop) fallbacks() {
 
 // bounce reports that the last email to a recipient has bounced.
 func (s *shop) bounce(recipient, bounce string, at time.Time) {
+	s.reportEmail(recipient, "email.bounced", bounce, at)
+}
+
+// reportEmail posts an event of Resend about the last email to a recipient.
+func (s *shop) reportEmail(recipient, event, bounce string, at time.Time) {
 	id := rig.Scalar[string](s, s.db,
 		"SELECT external_id FROM outbox WHERE recipient = ? AND status = 'sent' ORDER BY id DESC LIMIT 1", recipient)
-	body := fmt.Sprintf(`{"type":"email.bounced","created_at":%q,"data":{"email_id":%q,"bounce":%s}}`,
-		at.Format(time.RFC3339), id, bounce)
+	body := fmt.Sprintf(`{"type":%q,"created_at":%q,"data":{"email_id":%q,"bounce":%s}}`,
+		event, at.Format(time.RFC3339), id, bounce)
 	now := time.Now().Unix()
 	s.post("resend", body, http.Header{
 		"Svix-Id": {"event"}, "Svix-Timestamp": {fmt.Sprint(now)},
@@ -273,4 +278,12 @@ func (s *shop) bounces() {
 	s.bounce(gone, hard, time.Now())
 	send(gone)
 	s.expect()
+
+	// The provider withholds an email because of its own list, and another for a fault of its own.
+	send("listed@example.com", "unlucky@example.com")
+	s.expect("email news listed@example.com", "email news unlucky@example.com")
+	s.reportEmail("listed@example.com", "email.suppressed", "{}", time.Now())
+	s.reportEmail("unlucky@example.com", "email.failed", "{}", time.Now())
+	send("listed@example.com", "unlucky@example.com")
+	s.expect("email news unlucky@example.com")
 }
