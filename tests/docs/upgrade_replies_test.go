@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +18,10 @@ const (
 )
 
 func TestTheUpgradeDeletesOnlyTheIDsOfReplies(t *testing.T) {
+	changelog := strings.Join(strings.Fields(read(t, "../../CHANGELOG.md")), " ")
+	for _, statement := range []string{deleteReplyIDs, findReplyKeys} {
+		require.True(t, strings.Contains(changelog, "`"+statement+"`"), "the changelog lacks %s", statement)
+	}
 	const id, hashed = "wamid.HBgLMTIwMjU1NTAxMDA=", "9f86d081884c7d65"
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		left := func(query string) (values []string) {
