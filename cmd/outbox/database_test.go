@@ -71,6 +71,9 @@ func (r *rig) asInGuides() (dsns []string) {
 	add(r.dsn, inGuides(r.T, u.Scheme+`://`+restOfDSN, 2))
 	if u.Scheme == "mysql" {
 		add(fmt.Sprintf("%s@tcp(%s)%s", u.User, u.Host, u.Path), inGuides(r.T, `@tcp\(`+restOfDSN, 1))
+		dsns = append(dsns,
+			fmt.Sprintf("%s@(%s)%s", u.User, u.Host, u.Path),
+			fmt.Sprintf("mysql://%s@tcp(%s)%s?x-migrations-table=versions", u.User, u.Host, u.Path))
 		return append(dsns, withOptions(r.dsn, inGuides(r.T, `rejectReadOnly=\w+`, 1)...))
 	}
 	password, _ := u.User.Password()
@@ -116,4 +119,57 @@ func TestNoNamedStatementsUnlessTheDSNAsksForThem(t *testing.T) {
 			require.Equal(r, named, statements > 0, dsn)
 		}
 	})
+}
+
+func TestTheDSNsOfOtherToolsForMySQL(t *testing.T) {
+	for dsn, want := range map[string]string{
+		"root@(db:3307)/shop":                                "root@tcp(db:3307)/shop?timeout=15s",
+		"app:a%40b@(db)/shop":                                "app:a%40b@tcp(db:3306)/shop?timeout=15s",
+		"app@tcp6([::1]:3306)/shop":                          "app@tcp6([::1]:3306)/shop?timeout=15s",
+		"mysql://app:a%40b%2B@tcp(db:3307)/shop":             "app:a@b+@tcp(db:3307)/shop?timeout=15s",
+		"mysql://app:a@b@(db)/shop?parseTime=true":           "app:a@b@tcp(db:3306)/shop?parseTime=true&timeout=15s",
+		"mysql://unix(/run/mysqld.sock)/shop":                "unix(/run/mysqld.sock)/shop?timeout=15s",
+		"mysql://app@tcp(db)/shop?x-no-lock=true&timeout=2s": "app@tcp(db:3306)/shop?timeout=2s",
+		"mysql://app:a@(b)c@db/shop":                         "app:a@(b)c@tcp(db:3306)/shop?timeout=15s",
+	} {
+		got, err := (&call{dsn: dsn}).source()
+		require.NoError(t, err, dsn)
+		require.Equal(t, source{dialect: "mysql", dsn: want}, got, dsn)
+	}
+
+	_, err := (&call{dsn: "mysql://app:hush%@tcp(db.invalid)/shop"}).source()
+	require.ErrorContains(t, err, "%25")
+	require.NotContains(t, err.Error(), "hush")
+}
+
+func TestParenthesesDoNotMakeADSNMySQLs(t *testing.T) {
+	for dsn, dialect := range map[string]string{
+		"host=db password=x@(y)/z dbname=shop": "postgres",
+		"postgres://app:x@(y)/z@db/shop":       "postgres",
+		"(old)/app.db":                         "sqlite",
+		"sqlite:backup@(old)/app":              "sqlite",
+	} {
+		got, err := (&call{dsn: dsn}).source()
+		require.NoError(t, err, dsn)
+		require.Equal(t, dialect, got.dialect, dsn)
+	}
+}
+
+func TestTwoSlashesAfterSQLiteAreRefused(t *testing.T) {
+	file := filepath.ToSlash(filepath.Join(t.TempDir(), "app.db"))
+	if !strings.HasPrefix(file, "/") {
+		t.Skip("an absolute path does not begin with a slash here")
+	}
+
+	got := invoke(t.Context(), "sqlite:/"+file, "migrate")
+	require.Equal(t, exitUsage, got.code)
+	require.Contains(t, got.stderr, "sqlite:data/app.db")
+	require.Contains(t, got.stderr, "sqlite:/data/app.db")
+	require.NoFileExists(t, file)
+
+	for _, prefix := range []string{"sqlite:", "sqlite://", "/"} {
+		got := invoke(t.Context(), prefix+file, "migrate")
+		require.Zero(t, got.code, "%s: %s", prefix, got.stderr)
+		require.NoError(t, os.Remove(file), prefix)
+	}
 }
