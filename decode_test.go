@@ -120,6 +120,44 @@ func TestWhatAStructGets(t *testing.T) {
 	}
 }
 
+// trustingEvent reads the member "data", and panics without it.
+type trustingEvent struct {
+	Order int `json:",omitempty"`
+}
+
+func (e *trustingEvent) UnmarshalJSON(text []byte) error {
+	var outer struct{ Data *orderEvent }
+	if err := json.Unmarshal(text, &outer); err != nil {
+		return err
+	}
+	e.Order = outer.Data.Order
+	return nil
+}
+
+// defaultingEvent has a value even if it has missed its event.
+type defaultingEvent struct{ Order int }
+
+func (e *defaultingEvent) UnmarshalJSON(text []byte) error {
+	inner := orderEvent{Order: 1}
+	err := json.Unmarshal(text, &inner)
+	e.Order = inner.Order
+	return err
+}
+
+func TestAMethodThatUnwrapsItsEventMayPanicWithoutTheWrapper(t *testing.T) {
+	for _, body := range []string{
+		`{"pattern":"placed","data":{"order_id":7}}`,
+		`{"pattern":"placed","data":{"order_id":7},"id":"4"}`,
+		`{"specversion":"1.0","type":"x","data":{"order_id":7}}`,
+	} {
+		require.Equal(t, `{"Order":7}`, decoded[trustingEvent](t, body), body)
+		require.Equal(t, "envelope", decoded[defaultingEvent](t, body), body)
+	}
+	require.Equal(t, `{}`, decoded[trustingEvent](t, `{"pattern":"placed","data":{}}`))
+	require.Equal(t, `{"Order":7}`, decoded[trustingEvent](t,
+		`{"type":"placed","timestamp":"2026-03-01T11:30:00Z","data":{"order_id":7}}`))
+}
+
 func TestAnEventThatFitsIsParsedOnce(t *testing.T) {
 	d := arrived(`{"order_id":7,"source":"web","data":{"payload":1}}`)
 	once := testing.AllocsPerRun(100, func() { _ = json.Unmarshal(d.Payload, new(orderEvent)) })
