@@ -16,12 +16,17 @@ const ErrEmptyKey = Refusal("the primary key comes from a default, which this se
 	"return, so OutboxMessages has seen it empty; set the key in Go, for example in BeforeCreate")
 
 // LacksKey reports whether MySQL has given a new row a key from a default, such as uuid(), that its
-// model does not have.
+// model does not have. If GORM takes one field of a composite key for the ID, only that one counts,
+// because a partitioned table has to add a column such as its creation time to its key.
 func LacksKey(db *gorm.DB, row Row) bool {
 	if row.Op != Create || db.Name() != "mysql" {
 		return false
 	}
-	return slices.ContainsFunc(db.Statement.Schema.PrimaryFields, func(f *schema.Field) bool {
+	key := db.Statement.Schema.PrimaryFields
+	if id := db.Statement.Schema.PrioritizedPrimaryField; id != nil {
+		key = []*schema.Field{id}
+	}
+	return slices.ContainsFunc(key, func(f *schema.Field) bool {
 		if f.DefaultValue == "" || f.DefaultValueInterface != nil { // GORM sends a constant itself
 			return false
 		}
