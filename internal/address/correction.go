@@ -29,8 +29,21 @@ func Expected(old, corrected string) string {
 		return "one phone number with its country code, such as +14155550100"
 	case strings.ContainsFunc(corrected, unicode.IsLetter): // old may be a customer's ID
 		return "a number"
+	case isShorter(corrected, old):
+		return "a number that is as long as the old one, or has a + and a country code if it " +
+			"is a phone number. The old one may be a phone number, and a shorter one may " +
+			"have lost its country code"
 	}
 	return "a number, with a + and a country code if it is a phone number"
+}
+
+// isShorter reports whether corrected is a number without a plus sign that has fewer digits than
+// the phone number old.
+func isShorter(corrected, old string) bool {
+	was, wasPhone := Phone(old)
+	digits := strings.Join(strings.FieldsFunc(plain(corrected), unicode.IsPunct), "")
+	digits = strings.ReplaceAll(digits, " ", "")
+	return wasPhone && number.MatchString(digits) && !HasPlus(corrected) && len(digits) < len(was)
 }
 
 // isURL reports whether text is an absolute URL for HTTP, or with the given scheme.

@@ -34,3 +34,9 @@ func TestDigitsWithoutAPlusAreNotCalledAPhoneNumber(t *testing.T) {
 	assert.Equal(t, "a number", Expected("48213", "ana@example.com"))
 	assert.Contains(t, Expected("14155550199", "4155550100"), "if it is a phone number")
 }
+
+func TestAShorterNumberIsRefusedWithTheReason(t *testing.T) {
+	assert.Contains(t, Expected("1234567890", "987654"), "as long as the old one")
+	assert.Contains(t, Expected("1234567890", "98-76 54"), "may have lost its country code")
+	assert.NotContains(t, Expected("14155550199", "014155550100"), "shorter")
+}

@@ -11,7 +11,7 @@ import (
 const (
 	// sampleSize is the number of attempted records that a Sample has at most.
 	sampleSize = 1000
-	// sampleAmong is the number of newest IDs in which ReadSample looks for them. No index has the
+	// sampleAmong is how many of the table's newest records ReadSample scans. No index has the
 	// records of a topic, so a rare one would otherwise make it read the whole table.
 	sampleAmong = 10_000
 	// enoughOthers is the number of records from which other tenants are a fair comparison.

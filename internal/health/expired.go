@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -66,4 +67,36 @@ func ReadExpiry(db *gorm.DB, p outbox.Plugin, f outbox.Filter, copies bool) (Exp
 // them become due each second. A rate of zero makes all due at once.
 func (e Expiry) OutlastedBy(n int64, perSecond float64) bool {
 	return !e.At.IsZero() && perSecond > 0 && float64(n-1)/perSecond > e.Left.Seconds()
+}
+
+// ExpiriesBehind returns the lanes whose holds outlast the expiry of a selected message, each with
+// the earliest expiry among its own messages. earliest is the result of [ReadExpiry] for the same
+// arguments. Each lane can take a query, so it examines at most NamedLimits of them. The result is
+// only a hint, so it ignores errors.
+func ExpiriesBehind(
+	db *gorm.DB, p outbox.Plugin, f outbox.Filter, copies bool, earliest time.Time,
+	lanes []outbox.LaneState,
+) map[outbox.Lane]time.Time {
+	found, examined := map[outbox.Lane]time.Time{}, 0
+	for _, l := range lanes {
+		outlasts := func(at time.Time) bool {
+			return !at.IsZero() && (l.Until == nil || !l.Until.Before(at))
+		}
+		if !outlasts(earliest) || examined == NamedLimits {
+			continue
+		}
+		examined++
+		at := earliest
+		if !Covers(l.Lane, outbox.Lane{Topic: f.Topic, TenantID: f.TenantID, Type: f.Type}) {
+			its := f
+			its.All, its.Topic = false, l.Topic
+			its.TenantID, its.Type = cmp.Or(l.TenantID, f.TenantID), cmp.Or(l.Type, f.Type)
+			expiry, _ := ReadExpiry(db, p, its, copies)
+			at = expiry.At
+		}
+		if outlasts(at) {
+			found[l.Lane] = at
+		}
+	}
+	return found
 }

@@ -18,6 +18,7 @@ type installation interface {
 	) ([]outbox.TenantFailures, error)
 	CountExpired(db *gorm.DB, p outbox.Plugin, f outbox.Filter) (n int64, capped bool, err error)
 	EarliestExpiry(db *gorm.DB, p outbox.Plugin, f outbox.Filter, copies bool) (time.Time, error)
+	ExplainWithoutText(db *gorm.DB, p outbox.Plugin, id int64) (string, error)
 }
 
 func installed(db *gorm.DB) (installation, error) {
@@ -27,4 +28,14 @@ func installed(db *gorm.DB) (installation, error) {
 		}
 	}
 	return nil, outbox.ErrNotInstalled
+}
+
+// ExplainWithoutText is like [outbox.Explain] but leaves out the text of the last error, which can
+// quote the recipient.
+func ExplainWithoutText(db *gorm.DB, p outbox.Plugin, id int64) (string, error) {
+	in, err := installed(db)
+	if err != nil {
+		return "", err
+	}
+	return in.ExplainWithoutText(db, p, id)
 }

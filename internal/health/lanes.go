@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/policy"
 	"gorm.io/gorm"
 )
 
@@ -15,10 +16,7 @@ const maxNamed = 1000
 // that fails.
 func Overlaps(db *gorm.DB, p outbox.Plugin, f outbox.Filter) func(outbox.Lane) bool {
 	if f.IDs == nil {
-		agree := func(a, b string) bool { return a == "" || b == "" || a == b }
-		return func(l outbox.Lane) bool {
-			return agree(l.Topic, f.Topic) && agree(l.TenantID, f.TenantID) && agree(l.Type, f.Type)
-		}
+		return func(l outbox.Lane) bool { return overlap(l, f) }
 	}
 	named := outbox.Filter{IDs: f.IDs, Topic: f.Topic, TenantID: f.TenantID, Limit: maxNamed}
 	records, _ := p.List(db, outbox.ListOptions{Filter: named})
@@ -27,6 +25,12 @@ func Overlaps(db *gorm.DB, p outbox.Plugin, f outbox.Filter) func(outbox.Lane) b
 			return Covers(l, LaneOf(m))
 		})
 	}
+}
+
+// overlap reports whether a message in a lane can have the topic, tenant and type of a filter.
+func overlap(l outbox.Lane, f outbox.Filter) bool {
+	agree := func(a, b string) bool { return a == "" || b == "" || a == b }
+	return agree(l.Topic, f.Topic) && agree(l.TenantID, f.TenantID) && agree(l.Type, f.Type)
 }
 
 // Covers reports whether a lane has every message with the topic, tenant and type of selected.
@@ -51,4 +55,21 @@ func Limits(rates []outbox.TenantRate, test func(outbox.Lane) bool) (limits []ou
 		}
 	}
 	return limits
+}
+
+// Select returns the filter for the messages of a lane.
+func Select(l outbox.Lane) outbox.Filter {
+	return outbox.Filter{Topic: l.Topic, TenantID: l.TenantID, Type: l.Type}
+}
+
+// StillHeld returns the lanes that keep holding messages of a lane after that one is resumed: the
+// holds of wider lanes, and the pauses of those that share only some messages with it.
+func StillHeld(all []outbox.LaneState, resumed outbox.Lane) (held []outbox.LaneState) {
+	for _, l := range all {
+		partly := l.Reason == policy.HoldPaused && overlap(l.Lane, Select(resumed))
+		if l.Lane != resumed && (partly || Covers(l.Lane, resumed)) {
+			held = append(held, l)
+		}
+	}
+	return held
 }

@@ -14,8 +14,8 @@ func (s *Store) EarliestExpiry(db *gorm.DB, f Filter) (earliest time.Time, err e
 	f.Unredacted = true
 	sendable := []condition{
 		{"expires_at > " + s.engine.now() + " AND copy_id IS NULL", nil},
-		{"(status = 'sent' OR cancelled_at IS NULL)", nil},
-		{"(status <> 'pending' OR " + s.awaitsRetry() + ")", nil},
+		{"(status = 'pending' AND " + unmarked.sql + " AND " + s.awaitsRetry() +
+			" OR status <> 'pending' AND " + mayRevive + ")", nil},
 	}
 	read := func(terms []condition) (enough bool, err error) {
 		rows, err := s.where(session(db), slices.Concat(terms, sendable)).
