@@ -68,7 +68,7 @@ func TestCommandsSelectByMessageID(t *testing.T) {
 			{failed(), "failures", "timeout"},
 			{failed(), "redrive", "1 record redriven"},
 			{values{"status": "pending", "dead_at": nil}, "cancel", "1 record cancelled"},
-			{sent(), "send-again", "1 message copied"},
+			{values{"status": "sent", "sent_at": longAgo, "cancelled_at": nil}, "send-again", "1 message copied"},
 		} {
 			r.change(step.before, ids...)
 			require.Contains(r, r.ok(step.command, "--message-id", sharedID), step.want)

@@ -17,7 +17,8 @@ var explainCommand = command{
 	body: `
 Prints one line per record: its state, the reason, and what happens next. The reason may be a
 later due time, a worker's lease, a pending retry or a permanent failure. Recent failed
-attempts follow. Payloads and recipients are not printed.
+attempts follow. Payloads and recipients are not printed, unless a stored error text quotes
+them.
 
 JSON: an array of {id, found, explanation}.`,
 	example: "outbox explain 4711 4712",

@@ -2,6 +2,8 @@ package main
 
 import (
 	"math"
+	"slices"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/internal/health"
@@ -14,17 +16,26 @@ type pace struct {
 	limits   []outbox.TenantRate // those that can apply to the messages
 	ofTenant bool                // the filter names a tenant
 	expiry   health.Expiry
+
+	holds  []outbox.LaneState        // the held lanes that can have some of the messages
+	behind map[outbox.Lane]time.Time // those that outlast the expiry of one, with that expiry
 }
 
 // readPace returns the pace of the messages that are to be queued. With copies, these are sent
 // again. Errors are ignored, because nothing depends on the hints.
 func (c *call) readPace(db *gorm.DB, o outbox.RedriveOptions, copies bool) pace {
 	p := pace{rate: o.Rate, ofTenant: o.Filter.TenantID != ""}
-	if rates, _ := c.plugin.Rates(db); len(rates) > 0 {
-		p.limits = health.Limits(rates, health.Overlaps(db, c.plugin, o.Filter))
+	rates, _ := c.plugin.Rates(db)
+	if lanes, _ := c.plugin.Lanes(db); len(lanes)+len(rates) > 0 {
+		overlaps := health.Overlaps(db, c.plugin, o.Filter)
+		p.limits = health.Limits(rates, overlaps)
+		p.holds = slices.DeleteFunc(lanes, func(l outbox.LaneState) bool {
+			return !overlaps(l.Lane)
+		})
 	}
-	if p.rate > 0 || len(p.limits) > 0 {
+	if p.rate > 0 || len(p.limits)+len(p.holds) > 0 {
 		p.expiry, _ = health.ReadExpiry(db, c.plugin, o.Filter, copies)
+		p.behind = health.ExpiriesBehind(db, c.plugin, o.Filter, copies, p.expiry.At, p.holds)
 	}
 	return p
 }
@@ -40,6 +51,13 @@ func (c *call) notePace(p pace, n int64) (outlasts bool) {
 		c.note("--rate outlasts the earliest expiry, at %s: messages that expire before their "+
 			"turn are never sent; all are due in time with --rate %.0f or more",
 			stamp(&p.expiry.At), needed)
+	}
+	for _, l := range p.holds {
+		if at, expires := p.behind[l.Lane]; expires {
+			outlasts = true
+			c.note("the hold on %s outlasts the earliest expiry, at %s: messages that expire "+
+				"before it ends are never sent", laneName(l.Lane), stamp(&at))
+		}
 	}
 	var risk string
 	if !p.expiry.At.IsZero() {

@@ -13,7 +13,8 @@ var releaseCommand = command{
 	does: "release the leases of a crashed worker",
 	body: `
 Releases a dead worker's leases so that other workers can claim its messages immediately
-instead of waiting for the leases to expire. The attempts still count.
+instead of waiting for the leases to expire. The attempts still count. On a topic with
+AtMostOnce, the messages are not sent again: they fail as outcome_unknown.
 
 To find the OWNER, use "outbox workers" or "outbox explain ID".
 
@@ -54,6 +55,8 @@ func (c *call) release(db *gorm.DB, owner string) error {
 		c.begin(db, outbox.Operation{
 			Action: "release", Note: owner, Done: n, State: outbox.OperationFinished,
 		})
+		c.note("messages on a topic with AtMostOnce now fail as outcome_unknown, because they " +
+			"may have arrived")
 	}
 	if err == nil && n == 0 {
 		c.note(`this owner has no lease; "outbox release --help" explains how to find the owner`)

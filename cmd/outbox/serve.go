@@ -31,8 +31,8 @@ var serveCommand = command{
 The dashboard shows what the other commands print, and can redrive, cancel, purge and pause.
 The command prints a single-use URL. The browser that opens it has access until you stop the
 command with Ctrl+C. To use it from another machine, forward the port: "ssh -L
-8025:127.0.0.1:8025 HOST". Without --reveal, no page shows payloads, headers or recipients.
-Each change is logged to stderr. With several --dsn flags, one dashboard shows all the
+8025:127.0.0.1:8025 HOST". Without --reveal, no page shows payloads, headers, recipients or error
+texts. Each change is logged to stderr. With several --dsn flags, one dashboard shows all the
 databases. JSON: {url}.`,
 	example: "outbox serve --read-only",
 	joint:   true,
@@ -48,7 +48,8 @@ databases. JSON: {url}.`,
 			return nil
 		})
 		c.flags.BoolVar(&readOnly, "read-only", false, "allow no changes")
-		c.flags.BoolVar(&reveal, "reveal", false, "show payloads, headers and recipients on demand")
+		c.flags.BoolVar(&reveal, "reveal", false,
+			"show payloads, headers, recipients and error texts on demand")
 		return func(ctx context.Context) error {
 			return c.serve(ctx, listen, c.dashboardOptions(readOnly, reveal))
 		}
