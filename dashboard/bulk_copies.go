@@ -19,8 +19,8 @@ type other struct {
 	Record outbox.Record `json:"-"`
 }
 
-// readOthers returns at most a page of the messages with these IDs, the unfinished ones first. It
-// returns none if they cannot be read, because the page also has their number.
+// readOthers returns at most a page of the messages with these IDs, the unfinished ones first.
+// Errors are ignored, because the page shows the count of these messages anyway.
 func (h *Handler) readOthers(r *http.Request, q url.Values, ids []int64) (others []other) {
 	if len(ids) == 0 || h.authorize(r, on(View, q)) != nil {
 		return nil
@@ -34,7 +34,7 @@ func (h *Handler) readOthers(r *http.Request, q url.Values, ids []int64) (others
 	})
 	var finished []other
 	for _, m := range records {
-		if o := (other{m.ID, m.Status, m.Masked()}); m.Status.Terminal() {
+		if o := (other{m.ID, m.Status, masked(m)}); m.Status.Terminal() {
 			finished = append(finished, o)
 		} else {
 			others = append(others, o)
@@ -54,7 +54,7 @@ func (h *Handler) selectedCopy(r *http.Request, named []outbox.Record) *message 
 	if len(named) != 1 {
 		return nil
 	}
-	m := message{Record: named[0].Masked()}
+	m := message{Record: masked(named[0])}
 	if m.Original = h.original(r, m); m.Original == nil {
 		return nil
 	}

@@ -17,6 +17,17 @@ type holds struct {
 	Held []outbox.LaneState `json:"held,omitempty"`
 	// Limited lists the limits that were set with SetRate.
 	Limited []outbox.TenantRate `json:"limited,omitempty"`
+
+	expiries map[outbox.Lane]time.Time // see health.ExpiriesBehind; set only in a confirmation
+}
+
+// ExpiryBehind returns when the first message expires that would still wait for a lane's hold, or
+// nil if none is known to.
+func (h holds) ExpiryBehind(l outbox.Lane) *time.Time {
+	if at, expires := h.expiries[l]; expires {
+		return &at
+	}
+	return nil
 }
 
 // holdsOver returns what can delay some of the messages that a filter selects. It leaves out the
@@ -57,6 +68,9 @@ func (h holds) OtherLimits() int64 { return int64(len(h.Limited) - len(h.ShownLi
 
 // MayExpire reports whether one of the messages expires, or that is unknown.
 func (c confirmation) MayExpire() bool { return !c.EarliestExpiry.IsZero() || c.ExpiryUnknown }
+
+// MayExpire reports true, because the page of a result does not read the expiries again.
+func (operation) MayExpire() bool { return true }
 
 // Outlasts reports whether a limit lets the last message start only after the earliest expiry. That
 // is calculated only if the filter names the tenant, because Count otherwise includes other ones.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/gorm-outbox/outbox"
@@ -37,9 +38,10 @@ func (h *Handler) readExpiry(r *http.Request, c *confirmation, f outbox.Filter) 
 	deadline, _ := r.Context().Deadline() // serve gives every request a deadline
 	ctx, cancel := context.WithTimeout(r.Context(), time.Until(deadline)/2)
 	defer cancel()
-	db := h.db.WithContext(ctx)
-	expiry, err := health.ReadExpiry(db, h.options.Plugin, f, c.Action == sendAgain)
+	db, p, copies := h.db.WithContext(ctx), h.options.Plugin, c.Action == sendAgain
+	expiry, err := health.ReadExpiry(db, p, f, copies)
 	c.EarliestExpiry, c.ExpiryUnknown = expiry.At, err != nil
+	c.expiries = health.ExpiriesBehind(db, p, f, copies, expiry.At, slices.Concat(c.Paused, c.Held))
 }
 
 // Rates returns the rates to offer, the fastest first. It returns nil unless the action sends
@@ -70,8 +72,27 @@ func (c confirmation) Rates() []rateOption {
 				c.Count > spreadAbove && span <= spreadOver)
 		}
 	}
+	if chosen, err := strconv.ParseFloat(c.rate, 64); err == nil && chosen >= 0 && chosen <= 1e6 {
+		rates, preselected = c.withRate(rates, chosen)
+	}
 	rates[preselected].Selected = true
 	return rates
+}
+
+// withRate returns the options with a rate that the user has chosen before, and its index. They can
+// lack it, because they depend on the number of messages.
+func (c confirmation) withRate(rates []rateOption, perSecond float64) ([]rateOption, int) {
+	i := slices.IndexFunc(rates, func(o rateOption) bool { return o.Value == perSecond })
+	if i >= 0 {
+		return rates, i
+	}
+	for i = 1; i < len(rates) && rates[i].Value > perSecond; { // the first is "All at once"
+		i++
+	}
+	return slices.Insert(rates, i, rateOption{
+		Value: perSecond, Text: "As before, " + rate(perSecond),
+		Outlasts: c.outlastsExpiry(perSecond),
+	}), i
 }
 
 // outlastsExpiry reports whether a rate may make messages due after the earliest expiry. Any rate

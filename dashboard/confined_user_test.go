@@ -21,7 +21,7 @@ func TestAConfinedUserEndsOnAPageThatTheyMaySee(t *testing.T) {
 	}
 	single, _ := open(t, Options{Authorize: confine})
 	fleet, eu, _ := openFleet(t, confine)
-	lane := url.Values{"topic": {"email"}, "tenant": {"acme"}}
+	lane := url.Values{"topic": {"email"}, "tenant": {"acme"}, "per_minute": {"60"}}
 	submit := func(h http.Handler, path string, form url.Values) {
 		w := request(h, http.MethodPost, path, form)
 		require.Equal(t, http.StatusSeeOther, w.Code, w.Body)

@@ -100,6 +100,16 @@ type fleetLane struct {
 	Holds map[string]outbox.LaneState
 }
 
+// Pauses counts the databases in which the lane is paused.
+func (l fleetLane) Pauses() (n int) {
+	for _, held := range l.Holds {
+		if isPause(held.Reason) {
+			n++
+		}
+	}
+	return n
+}
+
 // joinLanes merges the databases' lanes, so that each topic and each held lane appears once.
 func joinLanes(page *view, answered parts) {
 	all := map[outbox.Lane]fleetLane{}

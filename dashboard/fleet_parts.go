@@ -69,6 +69,16 @@ func (all parts) err() error {
 	return refusal{all[0].view.Status, all[0].Error}
 }
 
+// conflict returns the error of a database that has refused a change because of its state, or nil.
+func (all parts) conflict() error {
+	for _, p := range all {
+		if p.Error != "" && p.view.Status == http.StatusConflict {
+			return refusal{p.view.Status, p.Database + ": " + p.Error}
+		}
+	}
+	return nil
+}
+
 func (all parts) json() any { return map[string]parts{"databases": all} }
 
 // Of returns the layout for one part of a page. Its links lead to the pages of that database.

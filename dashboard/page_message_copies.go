@@ -53,8 +53,7 @@ func (h *Handler) relative(r *http.Request, id int64, other *int64) *relative {
 	a, b := both[indexOf(both, id)], both[indexOf(both, *other)]
 	differ := a.RedactedAt == nil && b.RedactedAt == nil && a.Recipient != b.Recipient
 	same := address.Same(a.Recipient, b.Recipient)
-	b.Recipient, b.Payload, b.Headers = "", nil, nil
-	return &relative{Record: b.Masked(), Corrected: differ && !same, Respelled: differ && same}
+	return &relative{Record: masked(b), Corrected: differ && !same, Respelled: differ && same}
 }
 
 // revision returns the last revision of a record, or nil if none is known. The record shows only

@@ -51,7 +51,6 @@ func TestAProvidersCodeDoesNotMakeAMessageReplaced(t *testing.T) {
 	page := pageText(get(t, h, "/messages/1"))
 	require.NotContains(t, page, "Replaced")
 	require.Contains(t, page, "Redrive…")
-	require.Contains(t, linkTo(t, h, "/messages/1", "sku:7"), "status=pending")
 }
 
 func TestASelectedSuppressedMessageCanBeCancelled(t *testing.T) {

@@ -89,7 +89,7 @@ func (m message) attempt(a outbox.PastAttempt) event {
 func (m message) stateIsTold() bool {
 	switch m.Status {
 	case outbox.StatusCancelled:
-		return m.CancelledAt != nil || m.ReplacedAt != nil
+		return m.CancelledAt != nil || m.ReplacedAt != nil || erased(m.Record)
 	case outbox.StatusPending:
 		return m.CancelledAt != nil
 	case outbox.StatusProcessing:

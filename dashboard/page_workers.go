@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/gorm-outbox/outbox"
 )
@@ -10,6 +11,11 @@ import (
 type workerList struct {
 	Workers   []worker `json:"workers"`
 	Uncounted bool     `json:"-"` // the backlog is too large to count the leases in time
+}
+
+// Releasable reports whether the leases of any worker can be released.
+func (l workerList) Releasable() bool {
+	return slices.ContainsFunc(l.Workers, func(w worker) bool { return w.Releasable })
 }
 
 // worker is a processor as the Workers page shows it.

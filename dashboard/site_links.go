@@ -3,6 +3,8 @@ package dashboard
 import (
 	"maps"
 	"net/url"
+
+	"github.com/gorm-outbox/outbox"
 )
 
 // Options.Authorize can confine a user to a tenant or a topic. Links must then keep that part of
@@ -54,4 +56,10 @@ func (l layout) Home() string {
 		return l.Root
 	}
 	return l.Confined("messages")
+}
+
+// OfKey returns the relative URL of the messages in every status that have a record's ordering key.
+func (l layout) OfKey(r outbox.Record) string {
+	return l.URL("messages",
+		"topic", r.Topic, "tenant", r.TenantID, "ordering_key", text(r.OrderingKey))
 }

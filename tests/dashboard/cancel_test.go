@@ -103,7 +103,7 @@ func TestAnErasedReminderSaysWhyItIsNotSent(t *testing.T) {
 	page.Click("Delete content")
 	confirm(page, "Delete content")
 	page.Visit(home + "messages/1")
-	require.Regexp(t, `^Erased\s+Record 1 of topic email will not be sent; its content was deleted at [^.]*\.\s*$`, page.Text(".why"))
+	require.Regexp(t, `^Erased\s+Record 1 of topic email was erased at [^.]*; its content was deleted, so it will not be sent\.\s*$`, page.Text(".why"))
 	require.Equal(t, []string{"Enqueued", "Content deleted"}, timeline(page))
 	lookAt(page, "erased")
 }

@@ -206,7 +206,7 @@ func drillDeadProcessor(r *rig.Rig, page *browser.Page, home string) {
 		due_at = now() - interval '9 minutes', updated_at = now() - interval '9 minutes' WHERE topic = 'push'`)
 	page.Visit(home)
 	page.Click("Workers")
-	page.Screenshot("workers-dead")
+	lookAt(page, "workers-dead")
 	page.ClickIn("web-7", "Release")
 	require.Zero(page, r.Count("topic = 'push' AND leased_until > now()"))
 	page.Visit(home)
