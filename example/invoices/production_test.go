@@ -205,6 +205,33 @@ func TestTheEmailsOfADeletedCustomerCanBeErased(t *testing.T) {
 	require.Empty(t, history)
 }
 
+func TestImportTakesTheHandleOfABatch(t *testing.T) {
+	s := newService(t)
+	c := s.customer("north", ana)
+	require.NoError(t, s.db.Transaction(func(tx *gorm.DB) error {
+		var tenants []Tenant
+		return tx.Where("id = 'north'").FindInBatches(&tenants, 10, func(tx *gorm.DB, _ int) error {
+			return Import(tx, invoice(c, "A-1", 0))
+		}).Error
+	}))
+	require.Equal(t, reminders(3, 10, 20), s.emailsByDay(21))
+}
+
+func TestSetEmailClearsEitherFlag(t *testing.T) {
+	s := newService(t)
+	c := s.customer("north", ana)
+	require.NoError(t, s.db.Model(&c).Update("bounced", true).Error)
+	require.NoError(t, SetEmail(s.db, c.TenantID, c.ID, ana))
+	require.NoError(t, s.db.Take(&c).Error)
+	require.False(t, c.Bounced)
+}
+
+func TestEraseRefusesACustomerWithoutAnID(t *testing.T) {
+	done, err := Erase(newService(t).db, Customer{TenantID: "north"})
+	require.Error(t, err)
+	require.False(t, done)
+}
+
 func TestImportStoresEverythingOrNothing(t *testing.T) {
 	s := newService(t)
 	c := s.customer("north", ana)
