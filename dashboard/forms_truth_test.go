@@ -227,7 +227,10 @@ func TestAnActionOnASearchNamesTheSuppressedMessagesThatItLeaves(t *testing.T) {
 	for _, path := range []string{"/cancel", "/redrive"} {
 		require.Regexp(t, "Left out: 1 listed message that was suppressed.* must be ticked", confirmation(path))
 	}
-	require.NotContains(t, pageText(get(t, h, "/cancel?found=1&found=2&id=1&id=2")), "Left out")
+	v := visit(t, h, "/cancel?found=1&found=2")
+	v.press("Tick all listed messages")
+	require.Contains(t, pageText(v.root), "Cancel 2 messages")
+	require.NotContains(t, pageText(v.root), "Left out")
 	require.NotContains(t, pageText(get(t, h, "/cancel?found=2")), "Left out")
 	require.Contains(t, pageText(get(t, h, "/cancel?topic=email")), "suppressed messages are left out")
 	require.NotContains(t, pageText(get(t, h, "/cancel?topic=email&status=pending")), "left out")

@@ -93,6 +93,9 @@ func TestTheWarningsOfTheFormsFitAPhone(t *testing.T) {
 	change(t, r.DB, map[string]any{"last_error_category": "suppressed"}, "id = 4")
 	r.Enqueue(1, price)
 	require.NoError(t, outbox.Pause(r.DB, outbox.Lane{Topic: "prices"}, outbox.PauseOptions{For: 4 * time.Hour}))
+	r.Enqueue(1, outbox.Message{Topic: "webhook"})
+	require.NoError(t, outbox.Pause(r.DB, outbox.Lane{Topic: "webhook"}, outbox.PauseOptions{For: time.Hour}))
+	r.Exec("UPDATE outbox_lanes SET reason = 'breaker_open', held_until = paused_until, paused_until = NULL WHERE topic = 'webhook'")
 	home, page := serve(t, r.DB, revealing), chromium.Open(t)
 	for _, c := range []struct{ name, path, selector, text string }{
 		{"redrive-warnings", "redrive?id=2&id=3", ".pause .bad", "The first of them expires"},
@@ -101,6 +104,8 @@ func TestTheWarningsOfTheFormsFitAPhone(t *testing.T) {
 		{"error-text-hidden", "messages/2", ".private", "the error text are hidden"},
 		{"suppressed", "messages/4", "#correct", "cannot be corrected"},
 		{"cancel-unticked", "cancel?found=4&found=5", "#unticked", "must be ticked"},
+		{"lanes-breaker", "lanes", "#lanes", "Pause…"},
+		{"topic-breaker", "topic?topic=webhook", "#topic", "Pause…"},
 	} {
 		page.Visit(home + c.path)
 		require.Contains(t, page.Text(c.selector), c.text)

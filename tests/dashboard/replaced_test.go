@@ -70,7 +70,7 @@ func TestExplainingAnOldPrice(t *testing.T) {
 
 		page.Visit(home + "send-again?id=3&id=4")
 		require.Equal(t, "Send 1 message again", page.Text("h1"))
-		require.Contains(t, page.Text(".lead"), "A copy arrives after any later messages with its ordering key.")
+		require.Contains(t, page.Text("#order"), "arrives after any later messages with that key")
 		require.Equal(t, "Left out: 1 message that was replaced by a newer one.", page.Text("#replaced"))
 		inspect(page, "replaced-send-again")
 	})

@@ -285,8 +285,10 @@ func (w week) whatWasSaid(page *browser.Page) {
 	page.Click("Failures")
 	page.Click("Example")
 	require.Contains(page, page.Text(".why"), "responded with a server error")
-	require.Contains(page, page.Text(".details"), "signature mismatch "+hostile)
+	require.NotContains(page, page.Text("main"), "signature mismatch")
 	require.NotContains(page, page.Text(".private"), "logged")
+	page.Click("Show private data")
+	require.Contains(page, page.Text("#record .details"), "signature mismatch "+hostile)
 	w.inspect(page, "message")
 }
 
