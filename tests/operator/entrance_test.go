@@ -62,6 +62,10 @@ var entrants = append(slices.Clone(changers), []entrant{
 		_, err := outbox.Explain(db, f.IDs[0])
 		return one(err)
 	}},
+	{"ExplainWithoutText", waits, func(db *gorm.DB, f outbox.Filter) (int64, error) {
+		_, err := health.ExplainWithoutText(db, outbox.Plugin{}, f.IDs[0]) // for the dashboard
+		return one(err)
+	}},
 	{"Revise", waits, func(db *gorm.DB, f outbox.Filter) (n int64, err error) {
 		err = db.Transaction(func(tx *gorm.DB) error {
 			revised, err := outbox.Revise(tx, f.IDs[0], outbox.Revision{Payload: 1, TenantID: f.TenantID})
@@ -125,7 +129,7 @@ func TestNoFunctionGetsPastATenantsHandle(t *testing.T) {
 				given := func(tenant string) []int64 { return []int64{x.given(reminder(tenant, "1"))[0].ID} }
 				id := given("globex")
 				x.refuses(scoped, outbox.Filter{IDs: id}, "Where and Scopes")
-				if e.name == "Explain" { // it takes no tenant
+				if strings.HasPrefix(e.name, "Explain") { // it takes no tenant
 					x.refuses(scoped, outbox.Filter{IDs: id}, "call Get with a TenantID")
 				} else {
 					before := rig.Records(t, db)
