@@ -8,20 +8,23 @@ import (
 	"gorm.io/gorm"
 )
 
-// maxNamed is the largest page that List returns.
+// maxNamed is the largest page that Search returns.
 const maxNamed = 1000
 
 // Overlaps returns a test for the lanes that can have some of the messages that a filter selects.
-// If the filter has IDs, it reads their records. The result is only a hint, so no lane passes if
-// that fails.
+// If the filter names its messages, it searches for their records. The result is only a hint, so no
+// lane passes if that fails.
 func Overlaps(db *gorm.DB, p outbox.Plugin, f outbox.Filter) func(outbox.Lane) bool {
-	if f.IDs == nil {
+	if f.IDs == nil && f.MessageID == "" && f.IdempotencyKey == "" {
 		return func(l outbox.Lane) bool { return overlap(l, f) }
 	}
-	named := outbox.Filter{IDs: f.IDs, Topic: f.Topic, TenantID: f.TenantID, Limit: maxNamed}
-	records, _ := p.List(db, outbox.ListOptions{Filter: named})
+	named := outbox.Filter{
+		IDs: f.IDs, MessageID: f.MessageID, IdempotencyKey: f.IdempotencyKey,
+		Topic: f.Topic, TenantID: f.TenantID, Limit: maxNamed,
+	}
+	found, _ := p.Search(db, outbox.SearchOptions{Filter: named})
 	return func(l outbox.Lane) bool {
-		return slices.ContainsFunc(records, func(m outbox.Record) bool {
+		return slices.ContainsFunc(found.Records, func(m outbox.Record) bool {
 			return Covers(l, LaneOf(m))
 		})
 	}
