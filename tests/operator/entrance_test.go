@@ -222,7 +222,9 @@ func TestAnEmptyValueDoesNotWidenAList(t *testing.T) {
 }
 
 // takeNoFilter lists the entrants that need an ID, or that select only by a period and a tenant.
-var takeNoFilter = []string{"Get", "Explain", "Revise", "Search for a text", "StatsByPeriod"}
+var takeNoFilter = []string{
+	"Get", "Explain", "ExplainWithoutText", "Revise", "Search for a text", "StatsByPeriod",
+}
 
 // onlyCount lists the entrants that return numbers, groups or a time, but no record.
 var onlyCount = []string{
