@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/dashboard"
 	"github.com/gorm-outbox/outbox/policy"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
 )
 
 func TestASecondEngineerDoesNotShortenAPause(t *testing.T) {
@@ -110,5 +112,31 @@ func TestTheWarningsOfTheFormsFitAPhone(t *testing.T) {
 		page.Visit(home + c.path)
 		require.Contains(t, page.Text(c.selector), c.text)
 		lookAt(page, c.name)
+	}
+}
+
+func TestTheFormsOfAFleetNameEachDatabasesPause(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	east, west := rig.New(t), rig.New(t)
+	newsletter := outbox.Lane{Topic: "email", Type: "newsletter"}
+	for _, r := range []*rig.Rig{east, west} {
+		r.Enqueue(1, outbox.Message{Topic: "email", Type: "newsletter"})
+	}
+	require.NoError(t, outbox.Pause(east.DB, newsletter, outbox.PauseOptions{Note: "ana: wrong link"}))
+	require.NoError(t, outbox.Pause(west.DB, outbox.Lane{Topic: "email"}, outbox.PauseOptions{For: time.Hour}))
+	fleet, err := dashboard.NewFleet(map[string]*gorm.DB{"east": east.DB, "west": west.DB}, dashboard.Options{
+		Authorize: func(*http.Request, dashboard.Action) error { return nil },
+	})
+	require.NoError(t, err)
+	home, page := publish(t, fleet, fleet.Run), chromium.Open(t)
+	for _, c := range []struct{ name, path, text string }{
+		{"fleet-lanes-paused", "lanes", "Pause…"},
+		{"fleet-pause-again", "pause?topic=email&type=newsletter", "east: The type newsletter in topic email is already paused"},
+		{"fleet-resume", "resume?topic=email&type=newsletter", "The topic email is still paused"},
+	} {
+		page.Visit(home + c.path)
+		lookAt(page, c.name)
+		require.Contains(t, page.Text("main"), c.text)
 	}
 }
