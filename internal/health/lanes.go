@@ -12,17 +12,21 @@ import (
 const maxNamed = 1000
 
 // Overlaps returns a test for the lanes that can have some of the messages that a filter selects.
-// If the filter names its messages, it searches for their records. The result is only a hint, so no
-// lane passes if that fails.
+// If the filter names its messages, it searches for their records, and goes by the filter alone if
+// that search stops early. The result is only a hint, so no lane passes if the search fails.
 func Overlaps(db *gorm.DB, p outbox.Plugin, f outbox.Filter) func(outbox.Lane) bool {
+	byFilter := func(l outbox.Lane) bool { return overlap(l, f) }
 	if f.IDs == nil && f.MessageID == "" && f.IdempotencyKey == "" {
-		return func(l outbox.Lane) bool { return overlap(l, f) }
+		return byFilter
 	}
 	named := outbox.Filter{
 		IDs: f.IDs, MessageID: f.MessageID, IdempotencyKey: f.IdempotencyKey,
 		Topic: f.Topic, TenantID: f.TenantID, Limit: maxNamed,
 	}
 	found, _ := p.Search(db, outbox.SearchOptions{Filter: named})
+	if found.Next.ID != 0 {
+		return byFilter
+	}
 	return func(l outbox.Lane) bool {
 		return slices.ContainsFunc(found.Records, func(m outbox.Record) bool {
 			return Covers(l, LaneOf(m))
