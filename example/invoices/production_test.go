@@ -217,6 +217,15 @@ func TestImportTakesTheHandleOfABatch(t *testing.T) {
 	require.Equal(t, reminders(3, 10, 20), s.emailsByDay(21))
 }
 
+func TestImportKeepsTheConditionsOfItsHandle(t *testing.T) {
+	s := newService(t)
+	c := s.customer("north", ana)
+	require.ErrorIs(t, s.db.Transaction(func(tx *gorm.DB) error {
+		south := tx.Where("tenant_id = ?", "south").Session(&gorm.Session{})
+		return Import(south, invoice(c, "A-1", 0))
+	}), gorm.ErrRecordNotFound)
+}
+
 func TestSetEmailClearsEitherFlag(t *testing.T) {
 	s := newService(t)
 	c := s.customer("north", ana)
