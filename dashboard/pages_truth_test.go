@@ -60,7 +60,9 @@ func TestAnErrorTextIsPrivateData(t *testing.T) {
 
 func TestRetryNowSendsWhatWaitsForItsTurn(t *testing.T) {
 	h, db := open(t, Options{})
-	reject(t, db, 3)
+	for range 3 { // one after another, because a redrive follows the order in which they died
+		reject(t, db, 1)
+	}
 	enqueue(t, db, 3, outbox.Message{Topic: "email"})
 	deliver(t, db, "email", "w", nil)
 	enqueue(t, db, 1, outbox.Message{Topic: "email"})
