@@ -14,12 +14,11 @@ func (s *Store) CountExpired(
 ) (total int64, capped bool, err error) {
 	db, began := session(db), time.Now()
 	f.Unsuppressed = true
-	terms := s.conditions(f)
-	err = s.eachFailed(db, f, func(part []condition) (enough bool, err error) {
+	err = s.eachFailed(db, f, s.conditions(f), func(part *gorm.DB) (enough bool, err error) {
 		if capped = time.Since(began) > patience; capped {
 			return true, nil
 		}
-		n, err := s.countAtMost(db, append(part, terms...), limit-int(total))
+		n, err := s.countQuery(db, part, limit-int(total))
 		total += n
 		capped = total >= int64(limit)
 		return capped, err

@@ -17,9 +17,8 @@ func (s *Store) EarliestExpiry(db *gorm.DB, f Filter) (earliest time.Time, err e
 		{"(status = 'pending' AND " + unmarked.sql + " AND " + s.awaitsRetry() +
 			" OR status <> 'pending' AND " + mayRevive + ")", nil},
 	}
-	read := func(terms []condition) (enough bool, err error) {
-		rows, err := s.where(session(db), slices.Concat(terms, sendable)).
-			Select("min(" + s.engine.exact("expires_at") + ")").Rows()
+	read := func(records *gorm.DB) (enough bool, err error) {
+		rows, err := records.Select("min(" + s.engine.exact("expires_at") + ")").Rows()
 		return false, scanAll(rows, err, func(rows *sql.Rows) error {
 			var at storedTime
 			err := rows.Scan(&at)
@@ -29,12 +28,12 @@ func (s *Store) EarliestExpiry(db *gorm.DB, f Filter) (earliest time.Time, err e
 			return err
 		})
 	}
-	if !f.Unsent() {
-		err = s.eachSelected(db, f, read)
+	if f.Unsent() { // fewer to read
+		err = s.eachFailed(session(db), f, slices.Concat(s.conditions(f), sendable), read)
 		return earliest, err
 	}
-	err = s.eachFailed(session(db), f, func(part []condition) (bool, error) { // fewer to read
-		return read(slices.Concat(part, s.conditions(f)))
+	err = s.eachSelected(db, f, func(terms []condition) (enough bool, err error) {
+		return read(s.where(session(db), slices.Concat(terms, sendable)))
 	})
 	return earliest, err
 }

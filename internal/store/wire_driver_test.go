@@ -17,6 +17,7 @@ type values = []driver.Value
 // reply is the result of a statement that matches a pattern.
 type reply struct {
 	pattern *regexp.Regexp
+	columns []string // only if the names matter
 	rows    []values
 	changed int64
 }
@@ -98,6 +99,9 @@ func (r reply) RowsAffected() (int64, error) { return r.changed, nil }
 func (r *reply) Close() error                { return nil }
 
 func (r *reply) Columns() []string {
+	if r.columns != nil {
+		return r.columns
+	}
 	if len(r.rows) == 0 {
 		return []string{"id"}
 	}

@@ -223,3 +223,32 @@ FROM (SELECT * FROM outbox ORDER BY id LIMIT 1) AS o, seq`, keys)
 		require.Less(t, read, 150, "rows read or sorted for each message, with %d in each key", backlog/keys)
 	}
 }
+
+// The index is optional, so a hint for it must not fail when an operator drops or hides it.
+func TestStatisticsForceTheIndexOfFailedRecordsOnlyIfItIsThere(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		db := open(t, database(t), nil)
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		rig.Enqueue(t, db, rig.Mail("x"))
+		const failed = 500
+		finish(t, db, failed)
+		forces := func() bool {
+			ran := statements(t, db, func() {
+				topics, err := outbox.Backlog(db)
+				require.NoError(t, err)
+				require.EqualValues(t, failed, topics[0].Failed)
+			})
+			return strings.Contains(strings.Join(ran, "\n"), "FORCE INDEX (`outbox_failed`)")
+		}
+		hidden := "INVISIBLE"
+		if isMariaDB(t, db) {
+			hidden = "IGNORED"
+		}
+
+		require.True(t, forces())
+		rig.Exec(t, db, "ALTER TABLE outbox ALTER INDEX outbox_failed "+hidden)
+		require.False(t, forces())
+		rig.Exec(t, db, "ALTER TABLE outbox DROP INDEX outbox_failed")
+		require.False(t, forces())
+	})
+}
