@@ -37,3 +37,29 @@ func TestRepeatedErasuresKeepUsingTheIndexOfHeaders(t *testing.T) {
 		require.Less(t, w.rowsRead()-before, 1000, "call %d", n+1)
 	}
 }
+
+// A parallel plan evaluates its subqueries before it starts the workers. The rows of the one that
+// rules out a generic plan would not fit into memory, so temp_file_limit shows whether it runs.
+func TestAnErasureByHeaderRunsNoSubqueryInAParallelPlan(t *testing.T) {
+	const records = 5000
+	d := &database{engine: postgresEngine, dsn: postgresEngine.start(t)(t)}
+	db := d.connect(t, outbox.Plugin{}, nil)
+	d.insert(t, db, records, "now()", columns{
+		"id": "n", "status": "'sent'", "sent_at": "now()",
+		"headers": "jsonb_build_object('subject', concat('person-', n % 1000))",
+	})
+	d.updateStatistics(t, db)
+	for _, setting := range []string{
+		"plan_cache_mode = force_generic_plan", "max_parallel_workers_per_gather = 2",
+		"parallel_setup_cost = 0", "parallel_tuple_cost = 0", "min_parallel_table_scan_size = 0",
+		"min_parallel_index_scan_size = 0", "temp_file_limit = 0",
+	} {
+		rig.Exec(t, db, "SET "+setting) // the pool has one connection
+	}
+
+	f := outbox.Filter{Header: outbox.Header{Name: "subject", Value: "person-7"}}
+	redacted, err := outbox.Redact(db, outbox.CancelOptions{Filter: f})
+
+	require.NoError(t, err)
+	require.EqualValues(t, records/1000, redacted)
+}
