@@ -3,6 +3,7 @@ package outboxtest_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -104,4 +105,60 @@ func TestDrainWithRunsTheFunctionsOfTheConfiguration(t *testing.T) {
 	outboxtest.Elapse(t, db, time.Hour)
 	require.Equal(t, 1, outboxtest.DrainWith(t, db, cfg).Sent)
 	require.Equal(t, "code", sms.Deliveries()[0].Type)
+}
+
+// A transport compares UnknownSince with the time for which its provider remembers a key.
+func TestElapseAgesAnUnknownOutcome(t *testing.T) {
+	const elapsed = 30 * time.Hour
+	for name, attempt := range map[string]func(t *testing.T, db *gorm.DB){
+		"a lost response": func(t *testing.T, db *gorm.DB) {
+			lost := outboxtest.Fail(policy.Failure{Category: policy.CategoryNetwork, OutcomeUnknown: true})
+			transports := map[string]outbox.Transport{"payout": outboxtest.NewRecorder(lost)}
+			require.Equal(t, 1, outboxtest.Drain(t, db, transports).Retried)
+		},
+		"a crash": func(t *testing.T, db *gorm.DB) {
+			claimed, err := outbox.Claim(db, outbox.ClaimOptions{Topic: "payout", Owner: "crashed"})
+			require.NoError(t, err)
+			require.Len(t, claimed, 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := sqlitetest.Open(t)
+			require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+				_, err := outbox.Enqueue(tx, outbox.Message{Topic: "payout"})
+				return err
+			}))
+			began := time.Now().Truncate(time.Millisecond)
+			attempt(t, db)
+			ended := time.Now().Add(time.Millisecond)
+
+			outboxtest.Elapse(t, db, elapsed)
+
+			var since time.Time
+			send := outbox.TransportFunc(func(_ context.Context, d outbox.Delivery) (string, error) {
+				since = d.UnknownSince
+				return "", nil
+			})
+			require.Equal(t, 1, outboxtest.Drain(t, db, map[string]outbox.Transport{"payout": send}).Sent)
+			require.WithinRange(t, since, began.Add(-elapsed), ended.Add(-elapsed))
+		})
+	}
+}
+
+func TestElapseRefillsARate(t *testing.T) {
+	db := sqlitetest.Open(t)
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		_, err := outbox.EnqueueAll(tx, slices.Repeat([]outbox.Message{{Topic: "sms"}}, 9))
+		return err
+	}))
+	cfg := outbox.ProcessorConfig{Topics: map[string]outbox.TopicConfig{
+		"sms": {Transport: outboxtest.NewRecorder(), Rate: policy.Rate{PerSecond: 0.001, Burst: 3}},
+	}}
+	require.Equal(t, 3, outboxtest.DrainWith(t, db, cfg).Sent)
+
+	outboxtest.Elapse(t, db, 2000*time.Second)
+	require.Equal(t, 2, outboxtest.DrainWith(t, db, cfg).Sent)
+
+	outboxtest.Elapse(t, db, 30*time.Hour)
+	require.Equal(t, 3, outboxtest.DrainWith(t, db, cfg).Sent, "no more than the burst")
 }

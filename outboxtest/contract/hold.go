@@ -237,7 +237,6 @@ func checkTenantRate(t *testing.T, db *gorm.DB) {
 			"no turn is further ahead, because the rate may be raised")
 	}
 	outboxtest.Elapse(t, db, 12*time.Second)
-	elapseRate(t, db, 12*time.Second)
 	requireSummary(t, outbox.Summary{Claimed: 3, Sent: 3}, once(t, db, cfg))
 }
 
@@ -297,7 +296,7 @@ func checkRateClock(t *testing.T, db *gorm.DB) {
 	}
 }
 
-// elapseRate lets tokens accrue.
+// elapseRate lets tokens accrue, but moves no other time. A negative d sets the clock back.
 func elapseRate(t *testing.T, db *gorm.DB, d time.Duration) {
 	t.Helper()
 	lanes := table.Plain(db).Table(table.Locate(db, outbox.Plugin{}).Table + "_lanes")
