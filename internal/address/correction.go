@@ -17,7 +17,7 @@ var number = regexp.MustCompile(`^\+?[ ()./-]*\d[\d ()./-]*$`)
 func Expected(old, corrected string) string {
 	_, wasEmail := intendedMailbox(old)
 	_, isEmail := Mailbox(corrected)
-	scheme, _, wasURL := strings.Cut(strings.TrimFunc(old, blank), "://")
+	scheme, _, wasURL := strings.Cut(Trim(old), "://")
 	switch {
 	case wasURL && !isURL(corrected, scheme):
 		return "one URL, such as https://example.com/hooks"
