@@ -70,3 +70,30 @@ func TestTheSampleGatewayDoesNotRepeatARequestThatWasRead(t *testing.T) {
 	require.EqualValues(t, 2, requests.Load())
 	require.True(t, policy.SettleAtMostOnce(err, 1, 8, policy.Backoff{}, 0).Unknown)
 }
+
+// The error of a malformed response has no type that shows that the request was sent.
+func TestTheSampleGatewayHasAKnownOutcomeOnlyAfterAFailedDial(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			panic(err)
+		}
+		defer conn.Close()
+		_, _ = conn.Write([]byte("not HTTP\r\n\r\n"))
+	}))
+	defer server.Close()
+	gateway := Gateway{server.URL, server.Client()}
+	outcome := func() policy.Outcome {
+		_, err := gateway.Send(t.Context(), outbox.Delivery{})
+		return policy.Settle(err, 1, 8, policy.Backoff{}, 0)
+	}
+
+	broken := outcome()
+	require.Equal(t, policy.StatusPending, broken.Status)
+	require.True(t, broken.Unknown)
+
+	server.Close()
+	refused := outcome()
+	require.Equal(t, policy.StatusPending, refused.Status)
+	require.False(t, refused.Unknown)
+}
