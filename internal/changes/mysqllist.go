@@ -33,7 +33,8 @@ func (s *statement) marked(set clause.Set, mark clause.Expr) clause.Set {
 	return append(slices.Clip(set), clause.Assignment{Column: column, Value: same})
 }
 
-// listing is the result of a statement that has listed its rows.
+// listing is a statement's result, together with the rows that the statement has noted in a session
+// variable.
 type listing struct {
 	sql.Result
 	entries []string
