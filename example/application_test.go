@@ -1,8 +1,12 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"net/http"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/outboxtest"
@@ -49,6 +53,41 @@ func TestTheWarehousePicksEachOrderOnce(t *testing.T) {
 	var picks int64
 	require.NoError(t, db.Model(&Pick{}).Count(&picks).Error)
 	require.EqualValues(t, orders, picks)
+}
+
+// TestAChangeDoesNotOvertakeItsOrder delivers a backlog of orders and their changes. The first
+// attempt of each order fails, so a change that does not wait for it always arrives first.
+func TestAChangeDoesNotOvertakeItsOrder(t *testing.T) {
+	const orders = 20
+	db := openTables(t)
+	require.NoError(t, db.Create(&Product{SKU: "tea", Stock: 2 * orders}).Error)
+	shop := &Shop{db: db}
+	for range orders {
+		order := Order{Tenant: "north", Customer: "ada@example.com", Product: "tea", Quantity: 1}
+		require.NoError(t, shop.Place(t.Context(), &order))
+		require.NoError(t, shop.SetQuantity(t.Context(), order.ID, 2))
+	}
+
+	warehouse := &Warehouse{db: db}
+	onSecondAttempt := func(ctx context.Context, event OrderPlaced, d outbox.Delivery) error {
+		if d.Attempt == 1 {
+			return errors.New("the warehouse is busy")
+		}
+		return warehouse.OrderPlaced(ctx, event, d)
+	}
+	events, err := outbox.Mux(
+		orderPlaced.Handle(onSecondAttempt),
+		outbox.Define[OrderMail](topicOrders, typeChanged).Handle(warehouse.OrderChanged),
+	)
+	require.NoError(t, err)
+	transports := map[string]outbox.Transport{topicOrders: events}
+	require.Equal(t, orders, outboxtest.Drain(t, db, transports).Retried)
+	outboxtest.Elapse(t, db, time.Minute)
+	outboxtest.Drain(t, db, transports)
+
+	var quantities []int
+	require.NoError(t, db.Model(&Pick{}).Pluck("quantity", &quantities).Error)
+	require.Equal(t, slices.Repeat([]int{2}, orders), quantities)
 }
 
 // TestOnlyANewQuantitySendsAMail covers Save, which sets every column whether or not it has changed.
