@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/outboxtest/sqlitetest"
+	"github.com/gorm-outbox/outbox/transports/email/postmark"
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
@@ -141,6 +143,60 @@ func TestAPaymentNeedsItsSignature(t *testing.T) {
 	w := httptest.NewRecorder()
 	newService(t).mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/payments", nil))
 	require.Equal(t, http.StatusUnauthorized, w.Code)
+}
+
+func TestSetUpRequiresCheckSignature(t *testing.T) {
+	db, mux := sqlitetest.OpenEmpty(t), http.NewServeMux()
+	settings := Settings{
+		From: "billing@example.com", Postmark: postmark.Config{ServerToken: "token"}, ReportPassword: "password",
+	}
+	_, err := SetUp(db, mux, settings)
+	require.ErrorContains(t, err, "CheckSignature")
+
+	settings.CheckSignature = checkSignature
+	_, err = SetUp(db, mux, settings)
+	require.NoError(t, err, "the first call has registered nothing")
+}
+
+func TestRetriesAndRedrivesGoToTheCorrectedURL(t *testing.T) {
+	s := newService(t)
+	c := s.customer("north", "")
+	s.setDown(true)
+	s.issue(c, "A-1", 100*day)
+	for range 16 { // every attempt
+		s.after(8 * time.Hour)
+	}
+	s.issue(c, "A-2", 100*day)
+	s.after(0)
+	s.setDown(false)
+
+	var north Tenant
+	require.NoError(t, s.db.Take(&north, "id = ?", "north").Error)
+	s.addStaleReplica()
+	s.secrets["/north/corrected"] = north.WebhookSecret
+	require.NoError(t, s.db.Model(&north).Update("webhook_url", north.WebhookURL+"/corrected").Error)
+
+	s.after(time.Hour)
+	require.Len(t, s.hooks, 1, "the retry")
+	s.redrive()
+	s.after(0)
+	require.Equal(t, []string{
+		"/north/corrected invoice.issued map[customer:1 invoice:2]",
+		"/north/corrected invoice.issued map[customer:1 invoice:1]",
+	}, s.hooks)
+}
+
+func TestAWebhookIsDroppedOnceItsTenantHasNoURL(t *testing.T) {
+	s := newService(t)
+	s.issue(s.customer("north", ana), "A-1", 14*day)
+	s.issue(s.customer("south", ana), "B-1", 14*day)
+	require.NoError(t, s.db.Model(&Tenant{ID: "north"}).Update("webhook_url", "").Error)
+	s.after(0)
+	require.Equal(t, []string{"/south invoice.issued map[customer:2 invoice:2]"}, s.hooks)
+
+	dropped, err := outbox.Count(s.db, outbox.Filter{Topic: "webhook", Code: "no_url"})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, dropped)
 }
 
 func TestSavingAnUnchangedDueDateSendsNoReminder(t *testing.T) {

@@ -1,6 +1,7 @@
 package invoices
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/gorm-outbox/outbox"
@@ -25,6 +26,9 @@ type Settings struct {
 // SetUp creates the tables, adds the handlers for reports and payments to mux, and returns the
 // configuration for outbox.NewProcessor. Call it once, when the program starts.
 func SetUp(db *gorm.DB, mux *http.ServeMux, s Settings) (outbox.ProcessorConfig, error) {
+	if s.CheckSignature == nil {
+		return outbox.ProcessorConfig{}, errors.New("invoices: Settings.CheckSignature is required")
+	}
 	if err := db.Use(Plugin); err != nil {
 		return outbox.ProcessorConfig{}, err
 	}
