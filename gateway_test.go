@@ -97,3 +97,20 @@ func TestTheSampleGatewayHasAKnownOutcomeOnlyAfterAFailedDial(t *testing.T) {
 	require.Equal(t, policy.StatusPending, refused.Status)
 	require.False(t, refused.Unknown)
 }
+
+// A provider can accept a message with 303, so what becomes of the next request proves nothing.
+func TestTheSampleGatewayFollowsNoRedirect(t *testing.T) {
+	closed := httptest.NewServer(http.NotFoundHandler())
+	closed.Close()
+	for _, location := range []string{closed.URL, "/login"} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				http.Redirect(w, r, location, http.StatusSeeOther)
+			}
+		}))
+		defer server.Close()
+		_, err := Gateway{server.URL, server.Client()}.Send(t.Context(), outbox.Delivery{Payload: []byte("{}")})
+		outcome := policy.SettleAtMostOnce(err, 1, 8, policy.Backoff{}, 0)
+		require.Equal(t, policy.CategoryOutcomeUnknown, outcome.Category, location)
+	}
+}
