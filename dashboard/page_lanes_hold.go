@@ -17,8 +17,8 @@ type hold struct {
 	Others []outbox.LaneState `json:"-"` // those that still hold its messages after a resume
 }
 
-// holdPage returns the function that builds such a page.
-func holdPage(template, title string) question {
+// holdQuestion returns the function that builds such a page from the lanes of a database.
+func holdQuestion(template, title string) question {
 	return func(h *Handler, r *http.Request) (view, error) {
 		if err := h.authorize(r, on(Pause, r.URL.Query())); err != nil {
 			return view{}, err
@@ -31,18 +31,19 @@ func holdPage(template, title string) question {
 	}
 }
 
-// holdPage is the page of the function holdPage for this database.
-func (h *Handler) holdPage(template, title string) pageFunc {
-	return func(r *http.Request) (view, error) { return holdPage(template, title)(h, r) }
+// ownHoldPage returns the page that pauses or resumes a lane in this database.
+func (h *Handler) ownHoldPage(template, title string) pageFunc {
+	return func(r *http.Request) (view, error) { return holdQuestion(template, title)(h, r) }
 }
 
-// holdPage is the page of the function holdPage for all databases. Its JSON is only the lane.
-func (f *Fleet) holdPage(template, title string) pageFunc {
+// joinedHoldPage returns the page that pauses or resumes a lane in all databases. Its JSON is only
+// the lane.
+func (f *Fleet) joinedHoldPage(template, title string) pageFunc {
 	return func(r *http.Request) (view, error) {
 		if wantsJSON(r) || laneOf(r.URL.Query()).Topic == "" { // no database is asked
-			return holdPage(template, title)(f.databases[0], r)
+			return holdQuestion(template, title)(f.databases[0], r)
 		}
-		return f.join(holdPage(template, title), func(*view, parts) {})(r)
+		return f.join(holdQuestion(template, title), func(*view, parts) {})(r)
 	}
 }
 

@@ -6,7 +6,7 @@ import "net/http"
 // data, except that the confirmation of an erasure names its recipient. Tests call every route
 // without permission, and from another origin.
 func (h *Handler) routes() map[string]methods {
-	pause, resume := h.holdPage("pause", "Pause"), h.holdPage("resume", "Resume")
+	pause, resume := h.ownHoldPage("pause", "Pause"), h.ownHoldPage("resume", "Resume")
 	confirm := func(verb Verb) pageFunc { return h.orList(h.confirmPage(verb), h.messagesPage) }
 	begin := func(verb Verb) http.HandlerFunc {
 		return h.changeOn(confirm(verb), verb, h.begin(verb))
