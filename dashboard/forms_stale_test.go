@@ -1,0 +1,54 @@
+package dashboard
+
+import (
+	"net/http"
+	"net/url"
+	"testing"
+
+	"github.com/gorm-outbox/outbox"
+	"github.com/stretchr/testify/require"
+	"gorm.io/gorm"
+)
+
+// The tests in this file check that an action takes only what its page has shown.
+
+// recipients returns the recipient of each record, which is empty after a redaction.
+func recipients(t *testing.T, db *gorm.DB) (all []string) {
+	t.Helper()
+	require.NoError(t, db.Table("outbox").Order("id").Pluck("recipient", &all).Error)
+	return all
+}
+
+func TestAnErasureIsRefusedIfItsRecipientHasBeenCorrected(t *testing.T) {
+	const ana, anna = "ana@example.com", "anna@example.com"
+	for _, path := range []string{"/redact", "/purge"} {
+		t.Run(path[1:], func(t *testing.T) {
+			withoutHurry(t, func(t *testing.T) {
+				h, db := open(t, Options{Reveal: revealAll})
+				for _, recipient := range []string{anna, ana, ana} {
+					enqueue(t, db, 1, outbox.Message{Topic: "email", Recipient: recipient})
+				}
+				deliver(t, db, "email", "w", errTest)
+				q := press(search(t, h, ana), path)
+				require.NotContains(t, q.Encode(), "example")
+				q.Set("with_dead", "1")
+				fromSearch := preview(t, h, path, q)
+				fromID := preview(t, h, path, url.Values{"recipient_of": {"3"}, "with_dead": {"1"}})
+				postForm(t, h, "/messages/3/correct",
+					url.Values{"message_id": {revealed(t, db, 3).MessageID}, "recipient": {anna}})
+
+				require.Equal(t, http.StatusConflict, request(h, http.MethodGet, path+"?"+q.Encode(), nil).Code)
+				for _, form := range []url.Values{fromSearch, fromID} {
+					page := answered(t, h, http.StatusConflict, path, form)
+					require.Contains(t, pageText(page), "has been corrected in the meantime. Search again.")
+				}
+				require.Equal(t, []string{anna, ana, anna}, recipients(t, db))
+
+				fromID.Set("recipient_of", "2") // as a script posts it
+				postForm(t, h, path, fromID)
+				require.NotContains(t, recipients(t, db), ana)
+				require.Equal(t, anna, revealed(t, db, 1).Recipient)
+			})
+		})
+	}
+}
