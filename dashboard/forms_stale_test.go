@@ -52,3 +52,26 @@ func TestAnErasureIsRefusedIfItsRecipientHasBeenCorrected(t *testing.T) {
 		})
 	}
 }
+
+func TestAnErasureTakesEverySpellingThatItsSearchListed(t *testing.T) {
+	const number, other = "+491605550202", "+491605550203"
+	for _, c := range []struct {
+		text   string
+		stored []string // the last one is listed first
+		left   []string
+	}{
+		{number, []string{other, "49 160 5550202", number, "491605550202"}, []string{other, "", "", ""}},
+		{number, []string{"49 160 5550202", "(+49) 160 5550202"}, []string{"", ""}},
+		{"1234567", []string{"12/34567", "1234567"}, []string{"12/34567", ""}}, // may be the IDs of two users
+		{"+ana@example.com", []string{"++ana@example.com", "+ana@example.com"}, []string{"++ana@example.com", ""}},
+	} {
+		withoutHurry(t, func(t *testing.T) {
+			h, db := open(t, Options{Reveal: revealAll})
+			for _, recipient := range c.stored {
+				enqueue(t, db, 1, outbox.Message{Topic: "whatsapp", Recipient: recipient})
+			}
+			actOnFound(t, h, c.text, "/redact")
+			require.Equal(t, c.left, recipients(t, db), c.text)
+		})
+	}
+}
