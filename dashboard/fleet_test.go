@@ -166,6 +166,46 @@ func TestAFleetNamesADatabaseThatFails(t *testing.T) {
 	require.Len(t, held, 1)
 }
 
+func TestAFleetSaysThatABulkActionIsIncomplete(t *testing.T) {
+	faults := map[string]func(*testing.T, *gorm.DB){
+		"closed": func(t *testing.T, db *gorm.DB) {
+			pool, err := db.DB()
+			require.NoError(t, err)
+			require.NoError(t, pool.Close())
+		},
+		"read-only": func(t *testing.T, db *gorm.DB) {
+			for _, write := range []string{"INSERT", "UPDATE", "DELETE"} {
+				exec(t, db, "CREATE TRIGGER no_"+write+" BEFORE "+write+" ON outbox BEGIN SELECT RAISE(ABORT, 'no'); END")
+			}
+		},
+	}
+	for name, fault := range faults {
+		for _, path := range []string{"/redrive", "/send-again", "/cancel", "/redact", "/purge"} {
+			t.Run(name+path, func(t *testing.T) {
+				f, eu, other := openFleet(t, everything)
+				for _, db := range []*gorm.DB{eu, other} {
+					enqueue(t, db, 1, outbox.Message{Topic: "email"})
+					deliver(t, db, "email", "w", nil)
+					enqueue(t, db, 1, outbox.Message{Topic: "email"})
+				}
+				form := preview(t, f, path, url.Values{"topic": {"email"}})
+				fault(t, eu)
+				text := pageText(answered(t, f, http.StatusServiceUnavailable, path, form))
+				require.Regexp(t, "EU is not included.*The change is incomplete It succeeded in db:3306", text)
+				done, err := outbox.Operations(other, 1)
+				require.NoError(t, err)
+				require.Equal(t, form.Get("count:"+shard), itoa(done[0].Done))
+
+				w := request(f, http.MethodPost, path, form, "Accept", "application/json")
+				require.Equal(t, http.StatusServiceUnavailable, w.Code)
+				failed := decode(t, w)["databases"].([]any)[0].(map[string]any)
+				require.NotEmpty(t, failed["error"])
+				require.Nil(t, failed["result"])
+			})
+		}
+	}
+}
+
 func TestAFleetGuardsEveryRoute(t *testing.T) {
 	closed, _, _ := openFleet(t, func(*http.Request, Action) error { return errors.New("no") })
 	open, _, _ := openFleet(t, everything)
