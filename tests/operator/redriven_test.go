@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -63,5 +64,33 @@ func TestAnExpiryAfterARedriveHasItsOwnCause(t *testing.T) {
 			require.Contains(t, page, "expired before any attempt", path)
 			require.NotContains(t, page, "network / 503", path)
 		}
+	})
+}
+
+func TestARedriveCountsEveryMessageThatMayHaveArrived(t *testing.T) {
+	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
+		rig.Enqueue(t, db, slices.Repeat([]outbox.Message{{Topic: "email"}}, 120)...) // more than one batch
+		rig.Exec(t, db, "UPDATE outbox SET status = 'failed', dead_at = created_at, last_error_category = 'network'")
+		once := outbox.Message{Topic: "email", MaxAttempts: 1}
+		for _, result := range []error{
+			context.DeadlineExceeded,
+			policy.Failure{Category: policy.CategoryNetwork, Code: "504", OutcomeUnknown: true},
+		} {
+			rig.Enqueue(t, db, once)
+			rig.Drain(t, db, outbox.TransportFunc(func(context.Context, outbox.Delivery) (string, error) {
+				return "", result
+			}))
+		}
+		rig.Enqueue(t, db, once) // its worker crashes
+		rig.Exec(t, db, `UPDATE outbox SET status = 'processing', attempts = 1, lease_owner = 'w',
+			lease_token = message_id, leased_until = due_at WHERE status = 'pending'`)
+		rig.Drain(t, db, outbox.TransportFunc(rig.Accept))
+		// This is how Revise leaves a message that has failed on a topic with AtMostOnce.
+		rig.Exec(t, db, "UPDATE outbox SET last_error_category = 'outcome_unknown' WHERE id = 1")
+
+		visit := admin(t, db)
+		require.Regexp(t, `(?s)Redrive 123 messages.*>4 of these messages may have arrived`, visit("/redrive", nil))
+		require.Contains(t, visit("/redrive?code=504", nil), "This message may have arrived")
+		require.NotContains(t, visit("/redrive?id=2", nil), "may have arrived")
 	})
 }
