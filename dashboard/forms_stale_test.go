@@ -75,3 +75,31 @@ func TestAnErasureTakesEverySpellingThatItsSearchListed(t *testing.T) {
 		})
 	}
 }
+
+func TestACorrectionIsRefusedIfItsFormDescribesAnotherStatus(t *testing.T) {
+	for name, c := range map[string]struct {
+		shown  outbox.Status
+		result error
+		help   string
+	}{
+		"waiting, then sent":     {outbox.StatusPending, nil, "The original was sent"},
+		"waiting, then rejected": {outbox.StatusPending, errTest, "The message goes to the new recipient"},
+		"in flight, then sent":   {outbox.StatusProcessing, nil, "The original was sent"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, db := open(t, Options{Reveal: revealAll})
+			enqueue(t, db, 1, outbox.Message{Topic: "prices", OrderingKey: "sku:7", Recipient: "bob@gmial.com"})
+			exec(t, db, "UPDATE outbox SET status = ?", c.shown)
+			form := asOpened(get(t, h, "/messages/1"))
+			form.Set("recipient", "bob@gmail.com")
+			exec(t, db, "UPDATE outbox SET status = 'pending'")
+			deliver(t, db, "prices", "w", c.result)
+
+			page := answered(t, h, http.StatusConflict, correctPath, form)
+			require.Equal(t, []string{"bob@gmial.com"}, recipients(t, db))
+			require.Regexp(t, "Nothing was changed.*"+c.help+".*may replace newer data", pageText(page))
+			postForm(t, h, correctPath, asOpened(page))
+			require.Contains(t, recipients(t, db), "bob@gmail.com")
+		})
+	}
+}
