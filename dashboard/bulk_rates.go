@@ -20,8 +20,8 @@ type rateOption struct {
 	Outlasts bool // messages may expire before their turn
 }
 
-// Above spreadAbove messages, sending is spread over spreadOver, unless the user chooses something
-// else or they expire too soon.
+// Above spreadAbove messages, a redrive or a resend is spread over spreadOver, unless the user
+// chooses something else or they expire too soon.
 const (
 	spreadAbove = 600
 	spreadOver  = 10 * time.Minute
@@ -52,9 +52,10 @@ func (c confirmation) Rates() []rateOption {
 	}
 	rates := []rateOption{{Text: "All at once"}}
 	preselected := 0
+	spreads := !retries(c.Filter["status"]) // a rate could make "Retry now" delay its messages
 	offer := func(perSecond float64, text string, wanted bool) {
 		// The user needs time to confirm, so a preselected rate must not be a close call.
-		if wanted && !c.outlastsExpiry(perSecond/2) {
+		if spreads && wanted && !c.outlastsExpiry(perSecond/2) {
 			preselected = len(rates)
 		}
 		rates = append(rates, rateOption{

@@ -36,6 +36,26 @@ func TestNoPreselectedRateOutlastsTheEarliestExpiry(t *testing.T) {
 	}
 }
 
+func TestRetryNowDelaysNoMessageByDefault(t *testing.T) {
+	h, db := open(t, Options{})
+	fill(t, db, spreadAbove+1)
+	exec(t, db, "UPDATE outbox SET last_error_category = 'template'")
+	form := asOpened(get(t, h, "/redrive"))
+	require.NotEqual(t, "0", form.Get("rate"))
+	postForm(t, h, "/redrive", form)
+	exec(t, db, "UPDATE outbox SET due_at = ?", time.Now().Add(time.Hour).UTC()) // none has had its turn
+
+	form = asOpened(get(t, h, "/redrive?status=pending"))
+	require.Equal(t, itoa(spreadAbove+1), form.Get("count"))
+	require.Equal(t, "0", form.Get("rate"))
+	postForm(t, h, "/redrive", form)
+	require.Less(t, time.Until(revealed(t, db, spreadAbove+1).DueAt), time.Minute)
+
+	uncounted := confirmation{Action: Redrive, More: true, Filter: url.Values{"status": {"pending"}}}
+	require.True(t, uncounted.Rates()[0].Selected)
+	require.False(t, confirmation{Action: sendAgain, Count: spreadAbove + 1}.Rates()[0].Selected)
+}
+
 func TestAFleetKnowsTheEarliestExpiryOfAllDatabases(t *testing.T) {
 	fleet, _, other := openFleet(t, everything)
 	require.Empty(t, withClass(get(t, fleet, "/redrive"), "outlasts"))
