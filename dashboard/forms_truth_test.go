@@ -250,6 +250,9 @@ func TestSendingAnOldMessageWarnsOfItsOrderingKey(t *testing.T) {
 		v.press("sku:7")
 		require.Equal(t, []string{"3", "2", "1"}, listed(v.root), path)
 	}
+	warnings := withClass(get(t, h, "/send-again?topic=prices"), "warn")
+	require.Len(t, warnings, 1)
+	require.Contains(t, pageText(warnings[0]), "arrives after any later messages with that key, and may replace newer data")
 	for _, link := range []string{"sku:7", "the messages with the key sku:7"} {
 		v := visit(t, h, "/messages/2")
 		v.press(link)
