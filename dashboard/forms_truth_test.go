@@ -56,10 +56,10 @@ func TestThePauseFormKeepsAnExistingPause(t *testing.T) {
 			require.NoError(t, outbox.Pause(db, lane, outbox.PauseOptions{For: lasts, Note: "ana: wrong link"}))
 			before := lanesOf(t, db)
 			page := get(t, h, "/pause?topic=email&type=sale")
-			require.Contains(t, pageText(page), "The type sale in topic email is already paused until")
+			require.Contains(t, pageText(page), "The type sale in topic email is paused until")
 			postForm(t, h, "/pause", asOpened(page))
 			require.Equal(t, before, lanesOf(t, db))
-			require.NotContains(t, pageText(get(t, h, "/pause?topic=email")), "already paused")
+			require.NotContains(t, pageText(get(t, h, "/pause?topic=email")), "is paused")
 		}
 	}
 }
@@ -76,12 +76,23 @@ func TestAPauseThatTheFormHasNotShownIsNotShortened(t *testing.T) {
 
 		require.NoError(t, outbox.Pause(db, outbox.Lane{Topic: "email"}, outbox.PauseOptions{}))
 		page := answered(t, h, http.StatusConflict, "/pause", form)
-		require.Contains(t, pageText(page), "is already paused until it is resumed")
+		require.Contains(t, pageText(page), "is paused until it is resumed")
 		require.Nil(t, lanesOf(t, db)[0].Until)
 		require.Equal(t, "4h", asOpened(page).Get("for"))
 		postForm(t, h, "/pause", asOpened(page))
 		require.NotNil(t, lanesOf(t, db)[0].Until)
 	}
+}
+
+func TestAFleetDoesNotCallItsOwnPauseAnEarlierOne(t *testing.T) {
+	fleet, eu, other := openFleet(t, everything)
+	form := asOpened(get(t, fleet, "/pause?topic=email"))
+	require.NoError(t, outbox.Pause(eu, outbox.Lane{Topic: "email"}, outbox.PauseOptions{}))
+	text := pageText(answered(t, fleet, http.StatusConflict, "/pause", form))
+	require.Len(t, lanesOf(t, other), 1)
+	require.Contains(t, text, "EU: An existing pause was left as it is")
+	require.Contains(t, text, shard+": The topic email is paused until")
+	require.NotContains(t, text, "already")
 }
 
 func TestALaneWithAnOpenBreakerCanBePaused(t *testing.T) {

@@ -28,7 +28,7 @@ func TestASecondEngineerDoesNotShortenAPause(t *testing.T) {
 		require.NoError(t, err)
 		page.Visit(home + "messages/1")
 		page.Click("Pause this type")
-		require.Contains(t, page.Text(".existing"), "is already paused until")
+		require.Contains(t, page.Text(".existing"), "is paused until")
 		require.Equal(t, "ana: wrong link", page.Value("Reason"))
 		lookAt(page, "pause-again")
 		page.Click("Pause delivery")
@@ -132,7 +132,7 @@ func TestTheFormsOfAFleetNameEachDatabasesPause(t *testing.T) {
 	home, page := publish(t, fleet, fleet.Run), chromium.Open(t)
 	for _, c := range []struct{ name, path, text string }{
 		{"fleet-lanes-paused", "lanes", "Pause…"},
-		{"fleet-pause-again", "pause?topic=email&type=newsletter", "east: The type newsletter in topic email is already paused"},
+		{"fleet-pause-again", "pause?topic=email&type=newsletter", "east: The type newsletter in topic email is paused"},
 		{"fleet-resume", "resume?topic=email&type=newsletter", "The topic email is still paused"},
 	} {
 		page.Visit(home + c.path)
