@@ -2,6 +2,7 @@ package contract
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -52,6 +53,19 @@ func checkOrderWithinTenants(t *testing.T, db *gorm.DB) {
 	}
 	require.Equal(t, map[string]string{"e": "12", "": "12"}, sent)
 	requireSummary(t, outbox.Summary{}, once(t, db, blocking(rec)))
+}
+
+func checkBlockedKeysCounted(t *testing.T, db *gorm.DB) {
+	install(t, db)
+	six := slices.Repeat([]outbox.Message{invoice("a", "dead")}, 6)
+	receipts := enqueue(t, db, append(six, invoice("b", "dead"), ordered("x", "dead"), ordered("y", "dead"))...)
+	change(t, db, values{"status": "rejected", "dead_at": longAgo})
+	for _, r := range receipts[:8] { // the last one blocks nothing
+		change(t, db, values{"blocks_key": true}, r.ID)
+	}
+	stats := topicStats(t, db)
+	require.EqualValues(t, 9, stats.Rejected)
+	require.EqualValues(t, 3, stats.BlockedKeys)
 }
 
 func checkPullWithinTenants(t *testing.T, db *gorm.DB) {
