@@ -174,3 +174,18 @@ func TestHTTPBankTrustsOnlyCompleteResponses(t *testing.T) {
 		require.Equal(t, want, id)
 	}
 }
+
+func TestHTTPBankFollowsNoRedirect(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.Handle("/transfers", http.RedirectHandler("/all", http.StatusSeeOther))
+	mux.Handle("/all", respond(http.StatusOK, `[{"id": "tr_of_another_payout"}]`))
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	bank := HTTPBank{URL: server.URL, Client: server.Client()}
+
+	_, err := bank.Find(t.Context(), Payout{ID: "1"})
+	require.Equal(t, "303", policy.FailureOf(err).Code)
+
+	_, err = bank.Pay(t.Context(), Payout{ID: "1"})
+	require.True(t, policy.FailureOf(err).OutcomeUnknown)
+}
