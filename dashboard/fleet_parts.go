@@ -69,6 +69,13 @@ func (all parts) err() error {
 	return refusal{all[0].view.Status, all[0].Error}
 }
 
+// faulty reports whether any database has failed, as opposed to refusing the request.
+func (all parts) faulty() bool {
+	return slices.ContainsFunc(all, func(p part) bool {
+		return p.view.Status >= http.StatusInternalServerError
+	})
+}
+
 // conflict returns the error of a database that has refused a change because of its state, or nil.
 func (all parts) conflict() error {
 	for _, p := range all {

@@ -234,3 +234,32 @@ func TestNewFleetRefusesWhatItCannotShow(t *testing.T) {
 	_, err := NewFleet(map[string]*gorm.DB{"EU": db, "US": nil}, Options{Authorize: ReadOnly})
 	require.ErrorContains(t, err, `database "US"`)
 }
+
+// One tenant's messages are usually all in one database.
+func TestABulkActionIsIncompleteIfItFailsWhereverItHasMessages(t *testing.T) {
+	t.Run("the only one is down", func(t *testing.T) {
+		f, eu, _ := openFleet(t, everything)
+		enqueue(t, eu, 2, outbox.Message{Topic: "sms"})
+		form := preview(t, f, "/cancel", url.Values{"topic": {"sms"}})
+		pool, err := eu.DB()
+		require.NoError(t, err)
+		require.NoError(t, pool.Close())
+
+		text := pageText(answered(t, f, http.StatusServiceUnavailable, "/cancel", form))
+		require.Regexp(t, "EU is not included.*The change is incomplete Repeat it", text)
+	})
+	t.Run("both refuse to write", func(t *testing.T) {
+		f, eu, other := openFleet(t, everything)
+		for i, db := range []*gorm.DB{eu, other} {
+			enqueue(t, db, 2+i, outbox.Message{Topic: "sms"})
+			exec(t, db, "CREATE TRIGGER no_update BEFORE UPDATE ON outbox BEGIN SELECT RAISE(ABORT, 'no'); END")
+		}
+		form := preview(t, f, "/cancel", url.Values{"topic": {"sms"}})
+
+		w := request(f, http.MethodPost, "/cancel", form, "Accept", "application/json")
+		require.Equal(t, http.StatusServiceUnavailable, w.Code)
+		databases := decode(t, w)["databases"].([]any)
+		require.Contains(t, databases[0].(map[string]any)["error"], "0 of 2 messages")
+		require.Contains(t, databases[1].(map[string]any)["error"], "0 of 3 messages")
+	})
+}
