@@ -103,3 +103,15 @@ func TestACorrectionIsRefusedIfItsFormDescribesAnotherStatus(t *testing.T) {
 		})
 	}
 }
+
+func TestACorrectionWithoutAnOrderingKeyIsRefusedOnlyIfTheMessageWasSent(t *testing.T) {
+	for result, status := range map[error]int{nil: http.StatusConflict, errTest: http.StatusSeeOther} {
+		h, db := open(t, Options{Reveal: revealAll})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", Recipient: "bob@gmial.com"})
+		form := asOpened(get(t, h, "/messages/1"))
+		form.Set("recipient", "bob@gmail.com")
+		deliver(t, db, "email", "w", result)
+
+		require.Equal(t, status, request(h, http.MethodPost, correctPath, form).Code)
+	}
+}
