@@ -36,7 +36,9 @@ func TestNoPreselectedRateOutlastsTheEarliestExpiry(t *testing.T) {
 	}
 }
 
-func TestRetryNowDelaysNoMessageByDefault(t *testing.T) {
+func TestRetryNowDelaysNoMessageByDefault(t *testing.T) { withoutHurry(t, retryNowDelaysNoMessage) }
+
+func retryNowDelaysNoMessage(t *testing.T) {
 	h, db := open(t, Options{})
 	fill(t, db, spreadAbove+1)
 	exec(t, db, "UPDATE outbox SET last_error_category = 'template'")
