@@ -63,10 +63,13 @@ func requireTwoFailures(t *testing.T, db *gorm.DB) {
 func TestStatisticsDoNotReadWithdrawnRecords(t *testing.T) {
 	rig.EachEngine(t, gorm.Config{}, func(t *testing.T, db *gorm.DB) {
 		withdrawMessages(t, db)
+		count := func(tx *gorm.DB) { requireTwoFailures(t, tx) }
+		analyze(t, db)
+		few := measure(t, db, count) // MySQL also counts the rows that SHOW INDEX reads
 		multiply(t, db, "type <> 'rejected'", 9)
 		analyze(t, db)
-		c := measure(t, db, func(tx *gorm.DB) { requireTwoFailures(t, tx) })
-		require.Less(t, c.rows, 400, "with 512 records of each kind")
+		c := measure(t, db, count)
+		require.Less(t, c.rows-few.rows, 100, "with 512 records of each kind instead of one")
 		require.NotContains(t, c.plans, "outbox_dead")
 
 		cancelled, err := outbox.List(db, outbox.ListOptions{
