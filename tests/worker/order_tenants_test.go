@@ -89,9 +89,10 @@ func TestTenantsWithTheSameKeyAreDeliveredSideBySide(t *testing.T) {
 				for range 2 {
 					defer r.Start(r.Processor(db, outbox.ProcessorConfig{Transports: rig.Only(transport.Send)}))()
 				}
-				r.Await("the healthy tenants are sent", func() bool {
-					return r.Count("status = 'sent'") == healthy*each+500
+				rig.AwaitZero(t, "the healthy tenants", func() int {
+					return healthy*each + 500 - r.Count("status = 'sent'")
 				})
+				require.Equal(t, healthy*each+500, r.Count("status = 'sent'"))
 				require.Equal(t, waiting+3000, r.Count("status = 'pending' AND attempts = 0"))
 			})
 		}
