@@ -67,6 +67,9 @@ func TestProcessesShareTheirLanes(t *testing.T) {
 func requireOneProbeASecond(r *rig.Rig, p *provider, reason policy.HoldReason) {
 	r.Helper()
 	r.Await("the hold", func() bool { return held(r) == reason })
+	// A claim that began before the hold may not have committed yet, and its process learns of the
+	// hold only at its next poll.
+	rig.Pass(poll)
 	r.Await("the claims are released", func() bool { return r.Count("status = 'processing'") == 0 })
 	quiet := time.Now()
 	r.Await("three probes", func() bool { return p.since(quiet) >= 3 })
