@@ -95,7 +95,9 @@ func (s *Store) convertBeforeIndexes(db *gorm.DB, missing []change, p Patience) 
 			return err
 		}
 	}
-	return s.whenFree(db, "", p, func() error { return s.convertMarks(db, p) })
+	return s.whenGateKnowsColumns(db.Statement.Context, func() error {
+		return s.whenFree(db, "", p, func() error { return s.convertMarks(db, p) })
+	})
 }
 
 // convertMarks converts the marks in short transactions that wait for no lock, and returns to the

@@ -142,6 +142,11 @@ func TestALargeShardedTableIsUpgraded(t *testing.T) {
 	rig.Exec(t, db, "UPDATE outbox SET status = 'sent', sent_at = created_at, "+
 		"expires_at = '1227-01-05 00:00:00' WHERE id % 100 = 0")
 	rig.Exec(t, db, "ALTER TABLE outbox DROP COLUMN cancelled_at, DROP COLUMN replaced_at")
+	// Only the gate words it like this. It then refuses the column for a while after the upgrade too.
+	rig.Await(t, "the gate knows the old table", func() bool {
+		err := db.Exec("SELECT outbox.cancelled_at FROM outbox LIMIT 1").Error
+		return err != nil && strings.Contains(err.Error(), "not found")
+	})
 
 	application := open(t, "shop", "&interpolateParams=true"+oneShard)
 	require.NoError(t, application.Use(outbox.Plugin{}))
