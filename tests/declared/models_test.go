@@ -97,6 +97,10 @@ type line struct {
 
 func (line) TableName() string { return "order_lines" }
 
+// linesOnSQLite creates such a table. Whether AutoMigrate does depends on the driver's version.
+const linesOnSQLite = `CREATE TABLE order_lines (
+	id integer PRIMARY KEY AUTOINCREMENT, tenant text, order_id integer)`
+
 func (l *line) OutboxMessages(_ context.Context, c outbox.Change) ([]outbox.Message, error) {
 	return announce(c, "order_lines", l.ID, l.Tenant)
 }

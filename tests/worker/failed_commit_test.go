@@ -45,7 +45,7 @@ var sqliteHandles = map[string]func(t *testing.T, pool *sql.DB, dsn string) *gor
 }
 
 // eachFailedCommit runs a test after the commit of two messages has failed. The pool has one
-// connection, so that every statement gets the one whose transaction is still open.
+// connection, so that every statement gets the one on which the commit has failed.
 func eachFailedCommit(t *testing.T, plugin outbox.Plugin, test func(t *testing.T, db *gorm.DB, pool *sql.DB)) {
 	rig.Needs(t, "sqlite")
 	for name, open := range sqliteHandles {
@@ -82,20 +82,26 @@ func TestTheMessagesOfAFailedCommitAreNeverSent(t *testing.T) {
 
 func testFailedCommit(t *testing.T, plugin outbox.Plugin) {
 	eachFailedCommit(t, plugin, func(t *testing.T, db *gorm.DB, pool *sql.DB) {
+		orders := func() (n int) {
+			require.NoError(t, pool.QueryRow("SELECT count(*) FROM orders").Scan(&n))
+			return n
+		}
+		rolledBack := orders() == 0 // as glebarez/sqlite does from 1.12.0 on
+
 		mail := &rig.Mailbox{}
 		p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
 			Transports: map[string]outbox.Transport{"email": mail}, Logger: slog.New(slog.DiscardHandler),
 		})
 		require.NoError(t, err)
-		require.Equal(t, "failed_commit_needs_restart", p.ProcessOnce(t.Context()).LastError)
+		summary := p.ProcessOnce(t.Context())
 		claimed, err := outbox.Claim(db, outbox.ClaimOptions{Topic: "email", Owner: "test"})
-		require.ErrorContains(t, err, "restart the process")
 		require.Empty(t, claimed)
 		require.Empty(t, mail.Types())
-
-		var orders int
-		require.NoError(t, pool.QueryRow("SELECT count(*) FROM orders").Scan(&orders))
-		require.Equal(t, 1, orders, "the transaction has not been ended")
+		if !rolledBack {
+			require.Equal(t, "failed_commit_needs_restart", summary.LastError)
+			require.ErrorContains(t, err, "restart the process")
+			require.Equal(t, 1, orders(), "the transaction has not been ended")
+		}
 
 		pool.SetMaxIdleConns(0) // closes the connection, as a restart does
 		rig.Enqueue(t, db, rig.Mail("after"))
