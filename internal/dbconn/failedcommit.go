@@ -12,7 +12,8 @@ var ErrFailedCommit = errors.New("a connection in the SQLite pool is still in a 
 	"after a failed commit, so writes on it are not saved; restart the process")
 
 // KeepsFailedCommits reports whether the next statement of db may run in a transaction whose commit
-// has failed. The pure Go driver for SQLite returns such a connection to the pool as it is.
+// has failed. Before 1.12.0, the pure Go driver for SQLite returns such a connection to the pool as
+// it is.
 //
 // The dialector and the driver may each be wrapped, or be used without the other. A wrapper of the
 // dialector still returns its migrator.
