@@ -60,6 +60,9 @@ type call struct {
 	json    bool
 	changes *[]int64 // the ids of --id, if the command changes these records
 	creates bool     // the command may create an SQLite file
+
+	// selection, if set, returns the filter of a bulk change after the flags have been parsed.
+	selection func() outbox.Filter
 }
 
 func newCall(cmd command, stdout, stderr io.Writer, getenv func(string) string) *call {

@@ -12,6 +12,8 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/gorm-outbox/outbox"
+	"github.com/gorm-outbox/outbox/internal/health"
+	"github.com/gorm-outbox/outbox/internal/store"
 	"github.com/jackc/pgx/v5"
 	"gorm.io/gorm"
 )
@@ -37,10 +39,19 @@ func (c *call) onEach(ctx context.Context, act func(context.Context) error) erro
 			return err
 		}
 	}
+	unchecked, err := c.checkTenants(ctx, names)
+	if err != nil {
+		return err
+	}
 	var all parts
 	for i, name := range names {
 		c.dsn = c.dsns[i]
-		all = append(all, c.on(ctx, name, act))
+		all = append(all, c.on(ctx, name, func(ctx context.Context) error {
+			if err := unchecked[name]; err != nil {
+				return err
+			}
+			return act(ctx)
+		}))
 	}
 	if c.json {
 		if err := c.print(all, nil); err != nil {
@@ -80,6 +91,42 @@ func (c *call) checkIDs(ctx context.Context, names []string) error {
 		}
 	}
 	return nil
+}
+
+// checkTenants refuses a change by a key or a header if it could reach several tenants, as one
+// database does. Otherwise it returns the errors of the databases that it could not check, by name.
+// The command must leave those alone.
+func (c *call) checkTenants(ctx context.Context, names []string) (map[string]error, error) {
+	if c.selection == nil || !health.MayBeShared(c.selection()) {
+		return nil, nil
+	}
+	o := outbox.Operation{Action: c.name, Filter: c.selection()}
+	unchecked := map[string]error{}
+	ask := func(destinations bool) (found []store.KeyHolder, missing []string) {
+		for i, name := range names {
+			if c.dsn = c.dsns[i]; unchecked[name] == nil {
+				unchecked[name] = c.database(ctx, func(db *gorm.DB) error {
+					holders, err := health.KeyHolders(db, c.plugin, o, destinations)
+					found = append(found, holders...)
+					return err
+				})
+			}
+			if unchecked[name] != nil {
+				missing = append(missing, name)
+			}
+		}
+		return found, missing
+	}
+	err := c.hint(health.CheckTenants(o.Filter, ask))
+	if err == nil {
+		return unchecked, nil
+	}
+	for _, name := range names {
+		if cause := unchecked[name]; cause != nil {
+			err = fmt.Errorf("%w; %s: %w", err, name, cause)
+		}
+	}
+	return nil, err
 }
 
 // names returns a different name for each database of --dsn. Two can differ only in their options,

@@ -19,6 +19,9 @@ type installation interface {
 	CountExpired(db *gorm.DB, p outbox.Plugin, f outbox.Filter) (n int64, capped bool, err error)
 	EarliestExpiry(db *gorm.DB, p outbox.Plugin, f outbox.Filter, copies bool) (time.Time, error)
 	ExplainWithoutText(db *gorm.DB, p outbox.Plugin, id int64) (string, error)
+	KeyHolders(
+		db *gorm.DB, p outbox.Plugin, o outbox.Operation, destinations bool,
+	) ([]store.KeyHolder, error)
 }
 
 func installed(db *gorm.DB) (installation, error) {
