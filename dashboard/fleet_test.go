@@ -263,3 +263,36 @@ func TestABulkActionIsIncompleteIfItFailsWhereverItHasMessages(t *testing.T) {
 		require.Contains(t, databases[1].(map[string]any)["error"], "0 of 3 messages")
 	})
 }
+
+func TestABulkActionIsIncompleteIfADatabaseWasDownAtItsConfirmation(t *testing.T) {
+	withoutHurry(t, func(t *testing.T) {
+		f, eu, us := regions(t, outbox.Plugin{})
+		enqueue(t, eu, 6, outbox.Message{Topic: "email"})
+		enqueue(t, us, 7, outbox.Message{Topic: "email"})
+		postForm(t, f, "/pause", url.Values{"topic": {"email"}})
+		release := occupy(t, us)
+		form := preview(t, f, "/cancel", url.Values{"topic": {"email"}})
+		release()
+
+		text := pageText(answered(t, f, http.StatusServiceUnavailable, "/cancel", form))
+		require.Regexp(t, "US is not included.*The change is incomplete It succeeded in EU", text)
+		require.NotContains(t, text, "Resume")
+		require.Equal(t, 6, withStatus(t, eu, outbox.StatusCancelled))
+		require.Equal(t, 7, withStatus(t, us, outbox.StatusPending))
+
+		// EU now has nothing to cancel, which is no error.
+		postForm(t, f, "/cancel", preview(t, f, "/cancel", url.Values{"topic": {"email"}}))
+		require.Equal(t, 7, withStatus(t, us, outbox.StatusCancelled))
+	})
+}
+
+func TestAScriptMayPostTheCountsOfSomeDatabases(t *testing.T) {
+	f, eu, other := openFleet(t, everything)
+	until := preview(t, f, "/redrive", url.Values{}).Get("until:EU")
+	form := url.Values{"count": {"3"}, "count:EU": {"3"}, "until:EU": {until}, "more:" + shard: {"1"}}
+	w := request(f, http.MethodPost, "/redrive", form, "Accept", "application/json")
+	require.Equal(t, http.StatusOK, w.Code, w.Body)
+	require.Len(t, decode(t, w)["databases"], 1)
+	require.Equal(t, 3, withStatus(t, eu, outbox.StatusPending))
+	require.Zero(t, withStatus(t, other, outbox.StatusPending))
+}
