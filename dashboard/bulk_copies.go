@@ -25,13 +25,7 @@ func (h *Handler) readOthers(r *http.Request, q url.Values, ids []int64) (others
 	if len(ids) == 0 || h.authorize(r, on(View, q)) != nil {
 		return nil
 	}
-	lane := laneOf(q)
-	records, _ := h.options.Plugin.List(h.db.WithContext(r.Context()), outbox.ListOptions{
-		Filter: outbox.Filter{
-			IDs: ids[:min(len(ids), maxValues)], Topic: lane.Topic, TenantID: lane.TenantID,
-			Limit: maxValues,
-		},
-	})
+	records, _ := h.readByID(r, q, ids)
 	var finished []other
 	for _, m := range records {
 		if o := (other{m.ID, m.Status, masked(m)}); m.Status.Terminal() {
@@ -42,6 +36,21 @@ func (h *Handler) readOthers(r *http.Request, q url.Values, ids []int64) (others
 	}
 	others = append(others, finished...)
 	return others[:min(len(others), pageSize)]
+}
+
+// readByID returns the records with the first maxValues of these IDs, within the topic and the
+// tenant of a query.
+func (h *Handler) readByID(r *http.Request, q url.Values, ids []int64) ([]outbox.Record, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	lane := laneOf(q)
+	return h.options.Plugin.List(h.db.WithContext(r.Context()), outbox.ListOptions{
+		Filter: outbox.Filter{
+			IDs: ids[:min(len(ids), maxValues)], Topic: lane.Topic, TenantID: lane.TenantID,
+			Limit: maxValues,
+		},
+	})
 }
 
 // EndsOthers reports whether an erasure ends a listed message that has yet to reach its address.

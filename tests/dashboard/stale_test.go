@@ -3,9 +3,11 @@ package dashboard
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/policy"
+	"github.com/gorm-outbox/outbox/tests/internal/browser"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 )
@@ -38,4 +40,46 @@ func TestACorrectionInAnotherTabErasesNobodyElse(t *testing.T) {
 	confirm(page, "Delete content")
 	require.Zero(t, r.Count("recipient = ?", ana))
 	require.Equal(t, 4, r.Count("recipient = ?", anna))
+}
+
+// Nina's scheduled message was meant for Nena, and a colleague corrects it in another tab.
+func TestACorrectionInAnotherTabKeepsItsMessage(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	const nina, nena = "nina@example.com", "nena@example.com"
+	ticked := func(page *browser.Page, home string) {
+		searchFor(page, home, nina)
+		page.Settle()
+		page.Tick("Select record 1")
+		page.Tick("Select record 2")
+	}
+	revealed := func(page *browser.Page, home string) {
+		page.Visit(home + "messages/2")
+		page.Click("Show private data") // stops the live refresh, which counts as a new page
+	}
+	for name, c := range map[string]struct {
+		open   func(page *browser.Page, home string)
+		button string
+	}{
+		"delete the ticked ones": {ticked, "Delete content"},
+		"cancel the ticked ones": {ticked, "Cancel"},
+		"purge the ticked ones":  {ticked, "Purge"},
+		"its own Delete content": {revealed, "Delete content"},
+		"its own Cancel":         {revealed, "Cancel"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := rig.New(t)
+			r.Enqueue(1, outbox.Message{Topic: "email", Recipient: nina})
+			deliver(r, "email", nil)
+			r.Enqueue(1, outbox.Message{Topic: "email", Recipient: nina, Delay: time.Hour})
+			home, page, other := serve(t, r.DB, revealing), chromium.Open(t), chromium.Open(t)
+			c.open(page, home)
+			other.Visit(home + "messages/2")
+			correctTo(other, nena)
+
+			page.Refused(http.StatusConflict, func() { page.Click(c.button) })
+			require.Contains(t, page.Text("main"), "has been corrected in the meantime")
+			require.Equal(t, 1, r.Count("recipient = ? AND status = 'pending'", nena))
+		})
+	}
 }
