@@ -115,3 +115,34 @@ func TestACorrectionWithoutAnOrderingKeyIsRefusedOnlyIfTheMessageWasSent(t *test
 		require.Equal(t, status, request(h, http.MethodPost, correctPath, form).Code)
 	}
 }
+
+func TestARespellingDoesNotResendAMessageThatMayHaveArrived(t *testing.T) {
+	const inDoubt, refused = "status = 'failed', unknown_since = created_at", http.StatusBadRequest
+	for _, c := range []struct {
+		state, recipient string
+		status           int
+	}{
+		{inDoubt, "Bob@Example.com", refused},
+		{inDoubt, "Bob <bob@example.com>", refused},
+		{inDoubt, "rob@example.com", http.StatusSeeOther},
+		{"status = 'failed'", "Bob@Example.com", http.StatusSeeOther},
+	} {
+		h, db := open(t, Options{Reveal: revealAll})
+		enqueue(t, db, 1, outbox.Message{Topic: "email", Recipient: "bob@example.com"})
+		exec(t, db, "UPDATE outbox SET dead_at = created_at, "+c.state)
+
+		w := request(h, http.MethodPost, correctPath, correctionTo(t, db, c.recipient))
+		require.Equal(t, c.status, w.Code, c)
+		require.Equal(t, c.status == refused, revealed(t, db, 1).Status == outbox.StatusFailed, c)
+	}
+}
+
+func TestAnIncompleteErasureSparesAMessageThatIsNowSomebodyElses(t *testing.T) {
+	h, db := ninasMessages(t)
+	form := preview(t, h, "/redact", url.Values{"recipient_of": {"1"}})
+	correctTo(t, h, 2, nena)
+
+	text := pageText(get(t, h, postForm(t, h, "/redact", form)))
+	require.Regexp(t, "1 of 2 messages.*unless the message has been corrected and is now somebody else's", text)
+	require.Equal(t, []string{"", nena}, recipients(t, db))
+}
