@@ -3,6 +3,8 @@ package outbox_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +17,50 @@ import (
 	"github.com/stretchr/testify/require"
 	"gorm.io/gorm"
 )
+
+// gatewayResponding returns the sample transport, for a provider that always responds with status.
+func gatewayResponding(t *testing.T, status int) Gateway {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+	}))
+	t.Cleanup(server.Close)
+	return Gateway{server.URL, server.Client()}
+}
+
+func TestTheSampleGatewayClassifiesEachStatus(t *testing.T) {
+	for status, want := range map[int]policy.Failure{
+		400: {},
+		401: {Category: policy.CategoryCredentials},
+		402: {Category: policy.CategoryBilling},
+		403: {},
+		404: {},
+		422: {Category: policy.CategoryRejected},
+		429: {Category: policy.CategoryRateLimited, RetryAfter: time.Minute},
+		500: {Category: policy.CategoryNetwork, OutcomeUnknown: true},
+		503: {Category: policy.CategoryNetwork, OutcomeUnknown: true},
+	} {
+		want.Code = strconv.Itoa(status)
+		_, err := gatewayResponding(t, status).Send(t.Context(), outbox.Delivery{Payload: []byte("{}")})
+		require.Equal(t, want, policy.FailureOf(err))
+	}
+}
+
+func TestTheSampleGatewayHoldsATopicOnlyIfEveryMessageIsAffected(t *testing.T) {
+	for status, held := range map[int]bool{400: false, 401: true, 402: true, 429: true, 503: true} {
+		db := sqlitetest.Open(t)
+		send := func(n, status int) outbox.Summary {
+			require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+				_, err := outbox.EnqueueAll(tx, slices.Repeat([]outbox.Message{{Topic: "sms"}}, n))
+				return err
+			}))
+			return outboxtest.DrainWith(t, db, outbox.ProcessorConfig{Topics: map[string]outbox.TopicConfig{
+				"sms": {Transport: gatewayResponding(t, status), Breaker: policy.Breaker{Failures: 5}},
+			}})
+		}
+		send(10, status)
+		require.Equal(t, held, send(1, http.StatusAccepted).Sent == 0, "a good message after %d", status)
+	}
+}
 
 // A proxy can respond with 504 after the provider behind it has accepted the message.
 func TestTheSampleGatewaySendsAtMostOnce(t *testing.T) {

@@ -105,16 +105,20 @@ func (g Gateway) Send(ctx context.Context, d outbox.Delivery) (providerID string
 }
 
 func classify(status int) error {
-	failure := policy.Failure{Category: policy.CategoryNetwork, Code: strconv.Itoa(status)}
+	failure := policy.Failure{Code: strconv.Itoa(status)} // retried, but not an outage
 	switch {
 	case status < 300:
 		return nil
+	case status == http.StatusUnauthorized:
+		failure.Category = policy.CategoryCredentials
+	case status == http.StatusPaymentRequired:
+		failure.Category = policy.CategoryBilling
 	case status == http.StatusUnprocessableEntity: // rejected without a retry
 		failure.Category = policy.CategoryRejected
 	case status == http.StatusTooManyRequests: // the whole topic waits
 		failure.Category, failure.RetryAfter = policy.CategoryRateLimited, time.Minute
 	case status >= 500:
-		failure.OutcomeUnknown = true
+		failure.Category, failure.OutcomeUnknown = policy.CategoryNetwork, true
 	}
 	return failure
 }
