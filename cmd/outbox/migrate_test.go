@@ -39,6 +39,18 @@ func TestMigrateDryRun(t *testing.T) {
 	})
 }
 
+func TestMigrateCheckReportsAPlainOpenKey(t *testing.T) {
+	each(t, func(r *rig) {
+		if r.db.Name() != "mysql" {
+			r.Skip("only MySQL and MariaDB have the column")
+		}
+		require.NoError(r, r.db.Exec("ALTER TABLE "+r.plugin.Table+" MODIFY open_key varchar(200)").Error)
+		require.Contains(r, r.exits(exitRemains, "migrate", "--check").stdout, "MODIFY COLUMN open_key")
+		r.ok("migrate")
+		r.ok("migrate", "--check")
+	})
+}
+
 func TestDryRunCreatesNoDatabaseFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "app.db")
 	require.Equal(t, exitFailed, invoke(t.Context(), file, "migrate", "--dry-run").code)
