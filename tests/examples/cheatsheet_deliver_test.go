@@ -249,6 +249,16 @@ func TestCheatSheet_RateAndBreaker(t *testing.T) {
 	awaitHold(t, db, "breaker_open")
 }
 
+func TestCheatSheet_WhichPlainErrorsOpenTheBreaker(t *testing.T) {
+	for err, want := range map[error]policy.ProviderState{
+		fmt.Errorf("status %d", http.StatusServiceUnavailable):        "",
+		fmt.Errorf("send: %w", &net.OpError{Op: "dial", Err: io.EOF}): policy.ProviderFails,
+		fmt.Errorf("send: %w", context.DeadlineExceeded):              policy.ProviderFails,
+	} {
+		assert.Equal(t, want, policy.AnswerOf(err).Provider, err)
+	}
+}
+
 func TestCheatSheet_Tenants(t *testing.T) {
 	var plugin outbox.Plugin
 	mailer := outboxtest.NewRecorder()

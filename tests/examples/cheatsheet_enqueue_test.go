@@ -159,14 +159,20 @@ func TestCheatSheet_RepeatedRequest(t *testing.T) {
 	require.Empty(t, delivered(t, db, "email"))
 }
 
-func scheduleReminder(tx *gorm.DB, order Order) error {
+func remindAt(tx *gorm.DB, order Order, sendAt time.Time) error {
 	_, err := outbox.Enqueue(tx, outbox.Message{
 		Topic: "email", Type: "reminder", TenantID: order.TenantID, Recipient: order.Email,
 		IdempotencyKey: fmt.Sprintf("reminder:%d", order.ID),
-		Delay:          24 * time.Hour, // or ScheduledFor
-		ExpiresAt:      time.Now().Add(48 * time.Hour),
+		ScheduledFor:   sendAt, // or Delay
+		ExpiresAt:      sendAt.Add(24 * time.Hour),
 	})
 	return err
+}
+
+// scheduleReminder schedules a reminder that is due when 24 hours have elapsed, however the
+// database rounds its time.
+func scheduleReminder(tx *gorm.DB, order Order) error {
+	return remindAt(tx, order, time.Now().Add(24*time.Hour-time.Second))
 }
 
 func cancelReminder(tx *gorm.DB, order Order) error {
@@ -187,6 +193,16 @@ func TestCheatSheet_DelayAndExpiry(t *testing.T) {
 	commit(t, db, scheduleReminder, globexOrder)
 	outboxtest.Elapse(t, db, 49*time.Hour)
 	require.Equal(t, outbox.Summary{Claimed: 1, Expired: 1}, drainTopic(t, db, "email", &rig.Mailbox{}))
+}
+
+func TestCheatSheet_AReminderForNextWeekIsSent(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	db := openCheatSheet(t)
+	require.NoError(t, db.Transaction(func(tx *gorm.DB) error {
+		return remindAt(tx, acmeOrder, time.Now().Add(week))
+	}))
+	outboxtest.Elapse(t, db, week+time.Hour)
+	require.Equal(t, []string{"acme/reminder/ana@acme.example/null"}, delivered(t, db, "email"))
 }
 
 func TestCheatSheet_Cancel(t *testing.T) {
@@ -233,7 +249,8 @@ func TestCheatSheet_Order(t *testing.T) {
 
 func publishPrice(tx *gorm.DB, product Product) error {
 	_, err := outbox.Enqueue(tx, outbox.Message{
-		Topic: "prices", TenantID: product.TenantID, Payload: product.Price,
+		Topic: "prices", TenantID: product.TenantID,
+		Payload:     map[string]any{"product": product.ID, "price": product.Price},
 		OrderingKey: fmt.Sprintf("product:%d", product.ID), Replace: true,
 	})
 	return err
@@ -247,7 +264,10 @@ func TestCheatSheet_OnlyTheLatest(t *testing.T) {
 	} {
 		commit(t, db, publishPrice, product)
 	}
-	require.ElementsMatch(t, []string{"acme///11", "acme///20", "globex///30"}, delivered(t, db, "prices"))
+	require.ElementsMatch(t, []string{
+		`acme///{"price":11,"product":7}`, `acme///{"price":20,"product":8}`,
+		`globex///{"price":30,"product":7}`,
+	}, delivered(t, db, "prices"))
 }
 
 func TestCheatSheet_TestYourCode(t *testing.T) {
