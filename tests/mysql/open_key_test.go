@@ -119,6 +119,17 @@ func TestALargeTableWithAPlainOpenKeyNamesItsRepair(t *testing.T) {
 	})
 }
 
+func TestARefusedRepairOfOpenKeyNamesItsCause(t *testing.T) {
+	onBoth(t, func(t *testing.T, database newDatabase) {
+		db := open(t, database(t), nil)
+		require.NoError(t, db.Use(outbox.Plugin{}))
+		rig.Exec(t, db, "ALTER TABLE outbox MODIFY open_key varchar(200)")
+		rig.Exec(t, db, "ALTER TABLE outbox ADD CHECK (open_key IS NULL)") // refuses it, as a narrow role would
+		enqueueOrdered(t, db, "stalled")
+		require.Regexp(t, "open_key has lost its expression.*run: ALTER TABLE", outbox.Migrate(db))
+	})
+}
+
 func TestAGeneratedOpenKeyNeedsNoStep(t *testing.T) {
 	onBoth(t, func(t *testing.T, database newDatabase) {
 		script, err := outbox.MigrationSQL("mysql", outbox.Plugin{})
