@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"net/url"
@@ -25,12 +26,13 @@ func (f *Fleet) forOneTenant(
 	}
 	o := outbox.Operation{Action: string(verb), Filter: filter}
 	failed := map[string]error{}
-	err := health.CheckTenants(filter, func(full bool) (found []store.KeyHolder, missing []string) {
-		ask := unlessFailed(failed, func(h *Handler, r *http.Request) (view, error) {
-			holders, err := health.KeyHolders(h.db.WithContext(r.Context()), h.options.Plugin, o, full)
+	ask := func(destinations bool) (found []store.KeyHolder, missing []string) {
+		read := unlessFailed(failed, func(h *Handler, r *http.Request) (view, error) {
+			db := h.db.WithContext(r.Context())
+			holders, err := health.KeyHolders(db, h.options.Plugin, o, destinations)
 			return view{Data: holders}, err
 		})
-		for _, p := range askAll(f.databases, r, ask) {
+		for _, p := range askAll(f.databases, r, read) {
 			if p.Error == "" {
 				found = append(found, p.Result.([]store.KeyHolder)...)
 				continue
@@ -39,7 +41,12 @@ func (f *Fleet) forOneTenant(
 			missing = append(missing, p.Database)
 		}
 		return found, missing
-	})
+	}
+	err := health.CheckTenants(filter, ask)
+	if errors.Is(err, health.ErrUnchecked) {
+		err = refusal{http.StatusServiceUnavailable,
+			"Nothing was changed, because " + err.Error() + ". Set the tenant, or try again later."}
+	}
 	return unlessFailed(failed, next), err
 }
 

@@ -156,11 +156,11 @@ func TestAKeyOfATenantIsRefusedWhileADatabaseDoesNotAnswer(t *testing.T) {
 		form := preview(t, f, "/cancel", url.Values{"key": {"order:42"}})
 		defer occupy(t, us)()
 
-		const refusal = "Another tenant may have this key in US, which could not be checked; set the tenant."
+		const refusal = "another tenant may have this key in US, which could not be checked. Set the tenant"
 		w := request(f, http.MethodGet, "/cancel?key=order:42", nil)
-		require.Equal(t, http.StatusBadRequest, w.Code)
+		require.Equal(t, http.StatusServiceUnavailable, w.Code)
 		require.Contains(t, w.Body.String(), refusal)
-		require.Contains(t, pageText(answered(t, f, http.StatusBadRequest, "/cancel", form)), refusal)
+		require.Contains(t, pageText(answered(t, f, http.StatusServiceUnavailable, "/cancel", form)), refusal)
 		require.Empty(t, operationsOf(t, eu))
 
 		postForm(t, f, "/cancel", with(form, "tenant", "acme"))

@@ -106,7 +106,7 @@ func (c *call) checkTenants(ctx context.Context, names []string) (map[string]err
 		for i, name := range names {
 			if c.dsn = c.dsns[i]; unchecked[name] == nil {
 				unchecked[name] = c.database(ctx, func(db *gorm.DB) error {
-					holders, err := health.KeyHolders(db, c.plugin, o, destinations)
+					holders, err := c.keyHolders(db, o, destinations)
 					found = append(found, holders...)
 					return err
 				})
@@ -117,16 +117,32 @@ func (c *call) checkTenants(ctx context.Context, names []string) (map[string]err
 		}
 		return found, missing
 	}
-	err := c.hint(health.CheckTenants(o.Filter, ask))
-	if err == nil {
-		return unchecked, nil
+	end := c.watch(func() string { return "looking for tenants" })
+	err := health.CheckTenants(o.Filter, ask)
+	end()
+	if !errors.Is(err, health.ErrUnchecked) {
+		return unchecked, c.hint(err)
 	}
+	err = fmt.Errorf("nothing was changed: %w; set --tenant", err)
 	for _, name := range names {
 		if cause := unchecked[name]; cause != nil {
 			err = fmt.Errorf("%w; %s: %w", err, name, cause)
 		}
 	}
 	return nil, err
+}
+
+// keyHolders is [health.KeyHolders] for a database that answers in time. Only a lookup by ID has a
+// time limit. That notices a locked table, but leaves a large one the time that its scan needs.
+func (c *call) keyHolders(
+	db *gorm.DB, o outbox.Operation, destinations bool,
+) ([]store.KeyHolder, error) {
+	soon, cancel := context.WithTimeout(db.Statement.Context, connectTimeout)
+	defer cancel()
+	if _, err := c.plugin.Count(db.WithContext(soon), outbox.Filter{IDs: []int64{1}}); err != nil {
+		return nil, err
+	}
+	return health.KeyHolders(db, c.plugin, o, destinations)
 }
 
 // names returns a different name for each database of --dsn. Two can differ only in their options,

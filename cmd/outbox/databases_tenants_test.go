@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/stretchr/testify/require"
@@ -134,7 +136,7 @@ func TestAKeyWhileADatabaseIsMissing(t *testing.T) {
 	eu := region(t, nil)
 	eu.order42("acme", nil)
 	require.Regexp(t, `another tenant may have this key in \S+us.db.*--tenant.*us.db: `,
-		cancel(eu, exitUsage, "cancel").stderr)
+		cancel(eu, exitFailed, "cancel").stderr)
 	require.Equal(t, map[string]int{"pending": 1}, eu.statuses())
 	require.Contains(t, cancel(eu, exitFailed, "cancel", "--tenant", "acme").stderr, "us.db: ")
 	require.Equal(t, map[string]int{"cancelled": 1}, eu.statuses())
@@ -143,4 +145,20 @@ func TestAKeyWhileADatabaseIsMissing(t *testing.T) {
 	eu.order42("", nil)
 	require.Contains(t, cancel(eu, exitFailed, "cancel").stderr, "us.db: ")
 	require.Equal(t, map[string]int{"cancelled": 1}, eu.statuses())
+}
+
+func TestTheCheckOfTenantsGivesUpOnATableThatDoesNotAnswer(t *testing.T) {
+	us := region(t, nil)
+	pool, err := us.db.DB()
+	require.NoError(t, err)
+	pool.SetMaxOpenConns(1)
+	held, err := pool.Conn(t.Context()) // every statement now waits, as behind LOCK TABLE
+	require.NoError(t, err)
+	defer func() { require.NoError(t, held.Close()) }()
+	defer func(usual time.Duration) { connectTimeout = usual }(connectTimeout)
+	connectTimeout = time.Millisecond
+
+	cancel := outbox.Operation{Action: "cancel", Filter: outbox.Filter{OrderingKey: "order:42"}}
+	_, err = (&call{plugin: us.plugin}).keyHolders(us.db, cancel, false)
+	require.ErrorIs(t, err, context.DeadlineExceeded)
 }

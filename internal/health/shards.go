@@ -1,11 +1,12 @@
 package health
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/gorm-outbox/outbox"
-	"github.com/gorm-outbox/outbox/internal/check"
 	"github.com/gorm-outbox/outbox/internal/holders"
 	"github.com/gorm-outbox/outbox/internal/store"
 	"gorm.io/gorm"
@@ -33,26 +34,35 @@ func KeyHolders(
 	return in.KeyHolders(db, p, o, destinations)
 }
 
+// ErrUnchecked matches the refusal of [CheckTenants] that is due to a missing database.
+var ErrUnchecked = errors.New("could not be checked")
+
 // CheckTenants returns an [outbox.ErrInvalid] if several tenants have the key or the header of f in
-// a set of databases, or if one has and a database is missing. Otherwise the change may be made,
-// but not in the missing databases.
+// a set of databases, and an [ErrUnchecked] if one has and a database is missing. Otherwise the
+// change may be made, but not in the missing databases.
 //
-// ask returns the [KeyHolders] of all databases that answer, and the names of the others.
+// ask returns the [KeyHolders] of all databases that answer, and the names of the others. A
+// database that has been missing once must stay so.
 func CheckTenants(
 	f outbox.Filter, ask func(destinations bool) (found []store.KeyHolder, missing []string),
 ) error {
 	var missing []string
 	keys := holders.Keys{Idempotency: f.IdempotencyKey, Ordering: f.OrderingKey}
 	tenants, err := keys.Tenants(func(destinations bool) (found []store.KeyHolder, _ error) {
+		before := len(missing)
 		found, missing = ask(destinations)
+		if destinations && len(missing) > before { // as for a role that may not read recipients
+			return nil, ErrUnchecked
+		}
 		return found, nil
 	})
+	ofTenant := slices.ContainsFunc(tenants, func(tenant string) bool { return tenant != "" })
 	switch {
 	case len(tenants) > 1:
 		return keys.ErrShared()
-	case len(missing) > 0 && slices.ContainsFunc(tenants, func(t string) bool { return t != "" }):
-		return check.Invalid("filter: another tenant may have this %s in %s, which could not be "+
-			"checked; set TenantID", keys.Kind(), strings.Join(missing, " and "))
+	case err != nil, ofTenant && len(missing) > 0:
+		return fmt.Errorf("another tenant may have this %s in %s, which %w",
+			keys.Kind(), strings.Join(missing, " and "), ErrUnchecked)
 	}
-	return err
+	return nil
 }
