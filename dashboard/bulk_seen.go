@@ -17,10 +17,11 @@ import (
 // previous page. Each page passes on what it knew of its messages in the parameter "seen", which is
 // a list of marks or the word "none":
 //
-//	17.version-1c291ca3,18.copy-23
+//	17.v1c291ca3_18.copied
 //
-// Record 17 had the message ID with this checksum, and record 18 had been copied to record 23.
-// Other records have no mark, which keeps URLs short. A delivery changes no mark.
+// Record 17 was in the version whose message ID has this checksum, and record 18 had been copied.
+// A delivery changes no mark. Other records have none, and nothing needs escaping, so that a URL
+// with maxLinked IDs stays within the 8 KB that proxies allow.
 
 var errCorrected = refusal{http.StatusConflict, "Nothing was changed, because a message has a " +
 	"new copy or has been corrected in the meantime. Search again."}
@@ -30,10 +31,10 @@ func marksOf(records ...outbox.Record) (marks []string) {
 	for _, m := range records {
 		if m.Replaces != nil {
 			version := crc32.ChecksumIEEE([]byte(m.MessageID))
-			marks = append(marks, fmt.Sprintf("%d.version-%08x", m.ID, version))
+			marks = append(marks, fmt.Sprintf("%d.v%08x", m.ID, version))
 		}
 		if m.CopyID != nil {
-			marks = append(marks, fmt.Sprintf("%d.copy-%d", m.ID, *m.CopyID))
+			marks = append(marks, fmt.Sprintf("%d.copied", m.ID))
 		}
 	}
 	return marks
@@ -41,13 +42,13 @@ func marksOf(records ...outbox.Record) (marks []string) {
 
 // seenOf returns the value of "seen" for a page that knows of these records.
 func seenOf(records ...outbox.Record) string {
-	return cmp.Or(strings.Join(marksOf(records...), ","), "none")
+	return cmp.Or(strings.Join(marksOf(records...), "_"), "none")
 }
 
 // checkSeen refuses records that have a mark which the previous page did not know. A script need
 // not send "seen".
 func checkSeen(q url.Values, records []outbox.Record) error {
-	seen := strings.Split(q.Get("seen"), ",")
+	seen := strings.Split(q.Get("seen"), "_")
 	isNew := func(mark string) bool { return !slices.Contains(seen, mark) }
 	if q.Has("seen") && slices.ContainsFunc(marksOf(records...), isNew) {
 		return errCorrected

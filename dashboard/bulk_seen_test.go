@@ -107,7 +107,7 @@ func TestASecondCorrectionIsNoticedToo(t *testing.T) {
 	h, _ := ninasMessages(t)
 	correctTo(t, h, 2, nena)
 	form := preview(t, h, "/cancel", url.Values{"id": {"2"}})
-	require.Regexp(t, `^2\.version-[0-9a-f]{8}$`, form.Get("seen"))
+	require.Regexp(t, `^2\.v[0-9a-f]{8}$`, form.Get("seen"))
 	correctTo(t, h, 2, nina)
 	requireRefused(t, h, http.MethodPost, "/cancel", form)
 }
@@ -232,4 +232,16 @@ func TestAScriptIsProtectedIfItPostsBackWhatWasSeen(t *testing.T) {
 		require.Equal(t, http.StatusOK, post())
 		require.Equal(t, []int64{2}, redacted(t, db))
 	}
+}
+
+func TestTheLongestLinkFitsThroughAProxy(t *testing.T) {
+	q, copies := url.Values{}, make([]outbox.Record, maxLinked)
+	for i := range copies {
+		id := int64(100_000_000 + i)
+		copies[i] = outbox.Record{ID: id, Replaces: &id}
+		q.Add("id", itoa(id))
+	}
+	q.Set("seen", seenOf(copies...))
+	pauseFirst := url.Values{"cancel": {q.Encode()}}
+	require.Less(t, len(pauseFirst.Encode()), 7500)
 }
