@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorm-outbox/outbox"
 	"github.com/gorm-outbox/outbox/dashboard"
+	"github.com/gorm-outbox/outbox/tests/internal/browser"
 	"github.com/gorm-outbox/outbox/tests/internal/rig"
 	"github.com/stretchr/testify/require"
 )
@@ -95,4 +96,22 @@ func TestAFormWorksAgainAfterStopAndBack(t *testing.T) {
 	page.Back("form.confirm")
 	page.Click("Resume")
 	require.EqualValues(t, 4, server.handled.Load())
+}
+
+func TestAFormWorksAgainAfterItHasOpenedANewTab(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	r := rig.New(t)
+	r.Enqueue(1, outbox.Message{Topic: "email", Recipient: "ana@example.com"})
+	server, page := serveSlowForms(r), chromium.Open(t)
+	server.respond()
+	page.Visit(server.home + "messages/1")
+	click := page.PointAt("Show private data")
+	for tabs := range int32(2) {
+		click(browser.InNewTab)
+		r.Await("the request of a new tab", func() bool { return server.handled.Load() == tabs+1 })
+		browser.Eval[any](page, "window.later = false; setTimeout(() => (window.later = true))")
+		r.Await("the page's timers", func() bool { return browser.Eval[bool](page, "window.later") })
+	}
+	require.Equal(t, server.home+"messages/1", page.URL())
 }
