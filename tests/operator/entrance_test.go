@@ -104,6 +104,10 @@ var entrants = append(slices.Clone(changers), []entrant{
 		n, _, err := health.CountExpired(db, outbox.Plugin{}, f)
 		return n, err
 	}},
+	{"KeyHolders", waits, func(db *gorm.DB, f outbox.Filter) (int64, error) {
+		redact := outbox.Operation{Action: "redact", Filter: f}
+		return length(health.KeyHolders(db, outbox.Plugin{}, redact, false)) // for several databases
+	}},
 	{"StatsByPeriod", died, func(db *gorm.DB, f outbox.Filter) (int64, error) {
 		now := time.Now()
 		stats, err := outbox.StatsByPeriod(db, outbox.PeriodOptions{
@@ -229,7 +233,7 @@ var takeNoFilter = []string{
 // onlyCount lists the entrants that return numbers, groups or a time, but no record.
 var onlyCount = []string{
 	"Count", "Remaining", "Failing", "Failures", "FailuresByCause", "FailuresByTenant",
-	"FailuresByTenant waiting", "EarliestExpiry", "CountExpired",
+	"FailuresByTenant waiting", "EarliestExpiry", "CountExpired", "KeyHolders",
 }
 
 func TestNoFunctionReturnsRecordsForAnEmptyValue(t *testing.T) {
