@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -28,15 +29,15 @@ import (
 	"gorm.io/gorm"
 )
 
-// requireAfterRender sends an email whose Render returns cause, and a WhatsApp message whose Params
-// does, and checks the status of both.
-func requireAfterRender(t *testing.T, want outbox.Status, cause error) {
+// rendering returns an outbox with an email and two WhatsApp messages, and its processor, whose
+// Render, Params and Content return the error of query.
+func rendering(t *testing.T, log io.Writer, query func() error) (*gorm.DB, *outbox.Processor) {
 	t.Helper()
-	require.Error(t, cause)
-	t.Logf("%T: %v", cause, cause)
 	mail, err := email.New(email.Config{
-		From:   "orders@shop.example",
-		Render: func(context.Context, outbox.Delivery) (email.Message, error) { return email.Message{}, cause },
+		From: "orders@shop.example",
+		Render: func(context.Context, outbox.Delivery) (email.Message, error) {
+			return email.Message{Subject: "Digest", Text: "Hello"}, query()
+		},
 		Sender: email.SenderFunc(func(context.Context, email.Email) (string, error) { return "", nil }),
 	})
 	require.NoError(t, err)
@@ -44,7 +45,15 @@ func requireAfterRender(t *testing.T, want outbox.Status, cause error) {
 		Credentials: func(context.Context, string) (*whatsapp.Credentials, error) {
 			return &whatsapp.Credentials{PhoneNumberID: "1", Token: "token"}, nil
 		},
-		Params: func(context.Context, outbox.Delivery) (whatsapp.Template, error) { return whatsapp.Template{}, cause },
+		Params: func(context.Context, outbox.Delivery) (whatsapp.Template, error) {
+			return whatsapp.Template{Language: "en"}, query()
+		},
+		Content: func(_ context.Context, d outbox.Delivery) (json.RawMessage, error) {
+			if d.Type != "reply" {
+				return nil, nil
+			}
+			return json.RawMessage(`"Hello"`), query()
+		},
 		Sender: whatsapp.SenderFunc(
 			func(context.Context, whatsapp.Credentials, whatsapp.Message) (string, error) { return "", nil }),
 	})
@@ -52,14 +61,24 @@ func requireAfterRender(t *testing.T, want outbox.Status, cause error) {
 	db := rig.OpenSQLite(t, gorm.Config{})
 	require.NoError(t, db.Use(outbox.Plugin{}))
 	rig.Enqueue(t, db, outbox.Message{Topic: "email", Type: "digest", Recipient: "ana@example.test"},
-		outbox.Message{Topic: "whatsapp", Type: "digest", Recipient: "+34600000001"})
+		outbox.Message{Topic: "whatsapp", Type: "digest", Recipient: "+34600000001"},
+		outbox.Message{Topic: "whatsapp", Type: "reply", Recipient: "+34600000002"})
 	p, err := outbox.NewProcessor(db, outbox.ProcessorConfig{
 		Transports: map[string]outbox.Transport{"email": mail, "whatsapp": chat},
-		Logger:     slog.New(slog.DiscardHandler),
+		Logger:     slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	require.NoError(t, err)
-	require.Equal(t, 2, p.ProcessOnce(t.Context()).Claimed)
-	require.Equal(t, 2, rig.Scalar[int](t, db, `SELECT count(*) FROM outbox WHERE status = ? AND attempts = 1
+	return db, p
+}
+
+// requireAfterRender checks the status of messages whose Render, Params or Content returns cause.
+func requireAfterRender(t *testing.T, want outbox.Status, cause error) {
+	t.Helper()
+	require.Error(t, cause)
+	t.Logf("%T: %v", cause, cause)
+	db, p := rendering(t, io.Discard, func() error { return cause })
+	require.Equal(t, 3, p.ProcessOnce(t.Context()).Claimed)
+	require.Equal(t, 3, rig.Scalar[int](t, db, `SELECT count(*) FROM outbox WHERE status = ? AND attempts = 1
 		AND last_error_category = 'template' AND unknown_since IS NULL`, want), "%s after %v", want, cause)
 }
 
@@ -86,7 +105,7 @@ func TestAQueryOfRenderIsRetriedAfterAnOutage(t *testing.T) {
 	}
 	check := func(t *testing.T, db *gorm.DB, link *proxy.Proxy, sleep string, interrupted ...string) {
 		query := func(db *gorm.DB, sql string) error { return db.Raw(sql).Scan(&[]map[string]any{}).Error }
-		requireAfterRender(t, outbox.StatusRejected, query(db, "SELECT nothing FROM outbox"))
+		requireAfterRender(t, outbox.StatusRejected, query(db, "SELECT (SELECT 1 UNION SELECT 2)"))
 		for _, sql := range interrupted {
 			requireAfterRender(t, outbox.StatusPending, query(db, sql))
 		}
@@ -140,35 +159,34 @@ func TestARenderIsRetriedIfAProxyHangsUp(t *testing.T) {
 	requireAfterRender(t, outbox.StatusPending, db.Exec("SELECT 1").Error)
 }
 
-// Retrying one tenant's wrong settings would fail the other emails of a repeated batch.
-func TestARenderWaitsForAPrimaryButNotForWrongSettings(t *testing.T) {
+func TestARenderIsRetriedAfterAFailedHandshake(t *testing.T) {
 	server, _, _ := strings.Cut(rig.CreateDatabase(t), "?")
-	for settings, want := range map[string]outbox.Status{
-		"sslmode=disable&target_session_attrs=read-write&default_transaction_read_only=on": outbox.StatusPending,
-		"sslmode=require": outbox.StatusRejected, // this server has no TLS
+	for _, settings := range []string{
+		"sslmode=disable&target_session_attrs=read-write&default_transaction_read_only=on",
+		"sslmode=require", // this server has no TLS
 	} {
 		db := rig.OpenGorm(t, postgres.Open(server+"?"+settings), gorm.Config{DisableAutomaticPing: true})
-		requireAfterRender(t, want, db.Exec("SELECT 1").Error)
+		requireAfterRender(t, outbox.StatusPending, db.Exec("SELECT 1").Error)
 	}
 }
 
-func TestARenderWithLibPQWaitsForAServerInTheRightRole(t *testing.T) {
+func TestARenderWithLibPQIsRetriedAfterAFailedHandshake(t *testing.T) {
 	server, err := url.Parse(rig.CreateDatabase(t))
 	require.NoError(t, err)
 	const readOnly = "sslmode=disable target_session_attrs=read-write default_transaction_read_only=on"
-	for settings, want := range map[string]outbox.Status{
-		readOnly: outbox.StatusPending,
-		readOnly + " host=" + server.Hostname() + "," + server.Hostname(): outbox.StatusPending,
-		"sslmode=disable target_session_attrs=read-only":                  outbox.StatusPending,
-		"sslmode=disable target_session_attrs=standby":                    outbox.StatusPending,
-		"sslmode=require": outbox.StatusRejected, // this server has no TLS
+	for _, settings := range []string{
+		readOnly,
+		readOnly + " host=" + server.Hostname() + "," + server.Hostname(),
+		"sslmode=disable target_session_attrs=read-only",
+		"sslmode=disable target_session_attrs=standby",
+		"sslmode=require", // this server has no TLS
 	} {
 		connector, err := pq.NewConnector(fmt.Sprintf("host=%s port=%s user=%s dbname=%s %s",
 			server.Hostname(), server.Port(), server.User.Username(), server.Path[1:], settings))
 		require.NoError(t, err)
 		dialector := postgres.New(postgres.Config{Conn: sql.OpenDB(connector)})
 		db := rig.OpenGorm(t, dialector, gorm.Config{DisableAutomaticPing: true})
-		requireAfterRender(t, want, db.Exec("SELECT 1").Error)
+		requireAfterRender(t, outbox.StatusPending, db.Exec("SELECT 1").Error)
 	}
 }
 
