@@ -2,6 +2,7 @@ package declared
 
 import (
 	"database/sql"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -52,6 +53,38 @@ func TestAClaimWithSkipLockedSelectsItsRowOnce(t *testing.T) {
 		require.NoError(s.t, none.Error)
 		require.Zero(s.t, none.RowsAffected)
 		s.require("1:1 2:1 3:1")
+	})
+}
+
+func claimBatch(db *gorm.DB, size int) *gorm.DB {
+	return db.Model(&item{}).Where(fmt.Sprintf("id IN (SELECT id FROM (SELECT id FROM items WHERE mark = 0 "+
+		"ORDER BY id LIMIT %d FOR UPDATE SKIP LOCKED) batch)", size)).Update("mark", marking)
+}
+
+// To write half of a table by key, MySQL would scan it, and wait for the rows that the batch skips.
+func TestABatchWithSkipLockedKeepsItsStatement(t *testing.T) {
+	eachShop(t, func(s shop) {
+		for id := 4; id <= 200; id++ {
+			s.exec(fmt.Sprintf("INSERT INTO items VALUES (%d,'%[1]d',1,0)", id))
+		}
+		s.exec("ANALYZE TABLE items")
+		if !strings.Contains(rig.Scalar[string](s.t, s.other, "SELECT version()"), "MariaDB") {
+			// MariaDB would wait for this lock even without the plugin.
+			rig.Exec(s.t, rig.Begin(s.t, s.other), "SELECT id FROM items WHERE id = 1 FOR UPDATE")
+		}
+		kept := s.keptStatements(func() *gorm.DB { return claimBatch(s.db, 100) })
+		require.Contains(s.t, kept, "SAVEPOINT outbox_write", "the write was repeated")
+		require.Equal(s.t, 100, rig.Scalar[int](s.t, s.other, "SELECT count(*) FROM items WHERE mark = 1"))
+		require.EqualValues(s.t, 100, rig.Count(s.t, s.other, "outbox"))
+	})
+}
+
+// A row becomes available between each lock and its write, as when a rival releases it.
+func TestABatchWithSkipLockedThatMissesALockedRowIsWrittenByKey(t *testing.T) {
+	eachShop(t, func(s shop) {
+		require.NoError(s.t, s.interrupted(func(tx *gorm.DB) *gorm.DB { return claimBatch(tx, 2) },
+			func(attempt int) { s.exec(fmt.Sprintf("INSERT INTO items VALUES (%d,'%[1]d',1,0)", -attempt)) }))
+		s.require("-2:0 -1:1 1:1 2:0 3:0", "update items -1", "update items 1")
 	})
 }
 
