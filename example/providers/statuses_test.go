@@ -41,7 +41,7 @@ var (
 	credentials = policy.Failure{Category: policy.CategoryCredentials}
 	billing     = policy.Failure{Category: policy.CategoryBilling}
 	outage      = policy.Failure{Category: policy.CategoryNetwork, OutcomeUnknown: true}
-	noRecipient = policy.Failure{Category: policy.CategoryNumber}
+	refusal     = policy.Failure{Category: policy.CategoryRejected}
 )
 
 func firebaseError(code string) string {
@@ -50,13 +50,13 @@ func firebaseError(code string) string {
 
 var responses = map[string][]response{
 	"Slack": {
-		{302, "", noRecipient, rejected},
-		{400, "invalid_payload", policy.Failure{Category: policy.CategoryRejected}, rejected},
+		{302, "", refusal, rejected},
+		{400, "invalid_payload", refusal, rejected},
 		{401, "", policy.Failure{}, retried},
-		{403, "action_prohibited", noRecipient, rejected},
-		{404, "channel_not_found", noRecipient, rejected},
+		{403, "action_prohibited", refusal, rejected},
+		{404, "channel_not_found", refusal, rejected},
 		{408, "", policy.Failure{}, retried},
-		{410, "channel_is_archived", noRecipient, rejected},
+		{410, "channel_is_archived", refusal, rejected},
 		{429, "", policy.Failure{Category: policy.CategoryRateLimited, RetryAfter: 30 * time.Second}, held},
 		{500, "rollup_error", outage, held},
 		{503, "", outage, held},
