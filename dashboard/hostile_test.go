@@ -22,7 +22,7 @@ var (
 		input datalist option select details summary dl dt dd code pre progress fieldset legend figure
 		figcaption strong`)
 	attributes = strings.Fields(`lang charset name content rel href type src defer class id alt width
-		height aria-label aria-current aria-pressed aria-hidden aria-describedby hidden data-live
+		height aria-label aria-current aria-pressed aria-hidden aria-describedby hidden data-live data-seen
 		viewBox preserveAspectRatio role d rx scope datetime title method action formaction value list
 		inputmode pattern autocomplete required maxlength placeholder selected tabindex max min step
 		checked open target autocapitalize spellcheck data-done`)

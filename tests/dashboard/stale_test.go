@@ -55,7 +55,7 @@ func TestACorrectionInAnotherTabKeepsItsMessage(t *testing.T) {
 	}
 	revealed := func(page *browser.Page, home string) {
 		page.Visit(home + "messages/2")
-		page.Click("Show private data") // stops the live refresh, which counts as a new page
+		page.Click("Show private data")
 	}
 	for name, c := range map[string]struct {
 		open   func(page *browser.Page, home string)
@@ -82,4 +82,55 @@ func TestACorrectionInAnotherTabKeepsItsMessage(t *testing.T) {
 			require.Equal(t, 1, r.Count("recipient = ? AND status = 'pending'", nena))
 		})
 	}
+}
+
+// The page hides the recipient, so it looks much the same after the refresh.
+func TestARefreshOfAMessageHidesNoCorrection(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	const ida, ada = "ida@example.com", "ada@example.com"
+	for button, done := range map[string]string{
+		"Delete content": "redacted_at IS NOT NULL", "Cancel": "status = 'cancelled'",
+	} {
+		t.Run(button, func(t *testing.T) {
+			r := rig.New(t)
+			r.Enqueue(1, outbox.Message{Topic: "email", Recipient: ida, Delay: time.Hour})
+			url := serve(t, r.DB, revealing) + "messages/1"
+			page, other := chromium.Open(t), chromium.Open(t)
+			for _, corrected := range []string{"eda@example.com", ada} { // the second page knows of the first
+				page.Visit(url)
+				other.Visit(url)
+				correctTo(other, corrected)
+				refresh(page)
+				refresh(page)
+				require.Contains(t, page.Text("#record"), "A correction changed")
+
+				page.Refused(http.StatusConflict, func() { page.Click(button) })
+				require.Contains(t, page.Text("main"), "has been corrected in the meantime")
+				require.Equal(t, 1, r.Count("recipient = ? AND status = 'pending'", corrected))
+			}
+
+			page.Visit(url)
+			refresh(page)
+			page.Click(button)
+			confirm(page, button)
+			r.Await("the action", func() bool { return r.Count(done) == 1 })
+		})
+	}
+}
+
+func TestARefreshOfAListCountsAsANewPage(t *testing.T) {
+	rig.Long(t, "a browser")
+	t.Parallel()
+	r := rig.New(t)
+	r.Enqueue(1, outbox.Message{Topic: "email", Recipient: "ida@example.com", Delay: time.Hour})
+	home, page, other := serve(t, r.DB, revealing), chromium.Open(t), chromium.Open(t)
+	page.Visit(home + "messages")
+	other.Visit(home + "messages/1")
+	correctTo(other, "ada@example.com")
+	refresh(page)
+	page.Tick("Select record 1")
+	page.Click("Cancel…")
+	confirm(page, "Cancel 1 message")
+	r.Await("the cancellation", func() bool { return r.Count("status = 'cancelled'") == 1 })
 }
