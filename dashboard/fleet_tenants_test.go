@@ -178,7 +178,7 @@ func TestAKeyWithoutATenantIsTakenWhileADatabaseDoesNotAnswer(t *testing.T) {
 
 		require.Regexp(t, "US is not included.*Cancel 1 message", pageText(get(t, f, "/cancel?key=order:42")))
 		text := pageText(answered(t, f, http.StatusServiceUnavailable, "/cancel", form))
-		require.Regexp(t, "US is not included.*The change is incomplete It succeeded in EU", text)
+		require.Regexp(t, "US is not included.*The change is incomplete It has finished or is under way in EU", text)
 		release()
 		require.Equal(t, []int64{1}, operationsOf(t, eu))
 		require.Empty(t, operationsOf(t, us))

@@ -56,7 +56,7 @@ func cancelDuringOutage(t *testing.T, west *rig.Rig, db *gorm.DB, begin, end fun
 	page.Refused(http.StatusServiceUnavailable, func() { page.Click("Cancel 1,300 messages") })
 	require.Equal(t, "The change is incomplete", page.Text("h1"))
 	require.Contains(t, page.Text("#missing"), "west is not included")
-	require.Contains(t, page.Text(".lead"), "It succeeded in east.")
+	require.Contains(t, page.Text(".lead"), "It has finished or is under way in east.")
 	east.Await("the cancellation in east", func() bool { return east.Count("status = 'cancelled'") == 600 })
 
 	end()
