@@ -15,7 +15,14 @@ type hold struct {
 
 	Own    *outbox.LaneState  `json:"-"` // the lane's own hold, or nil
 	Others []outbox.LaneState `json:"-"` // those that still hold its messages after a resume
+
+	Counts  bool  `json:"-"` // the page says how many unsent messages the lane has
+	Unsent  int64 `json:"-"` // that number, at most countLimit
+	Counted bool  `json:"-"` // false if counting failed or timed out
 }
+
+// Capped reports whether there may be more messages than Unsent.
+func (h hold) Capped() bool { return h.Unsent == countLimit }
 
 // holdQuestion returns the function that builds such a page from the lanes of a database.
 func holdQuestion(template, title string) question {
@@ -26,6 +33,10 @@ func holdQuestion(template, title string) question {
 		data, err := hold{Lane: laneOf(r.URL.Query())}, error(nil)
 		if data.Topic != "" && isForPerson(r) {
 			data, err = h.readHold(r, data.Lane)
+		}
+		resumes := template == "resume" && data.Own != nil
+		if data.Counts = resumes && h.authorize(r, on(View, r.URL.Query())) == nil; data.Counts {
+			data.Unsent, data.Counted = h.tryCount(r, unsentIn(data.Lane, countLimit))
 		}
 		return view{Template: template, Title: title, Section: "lanes", Data: data}, err
 	}

@@ -77,7 +77,7 @@ var pages = []entry{
 	{"/search", inTime, post("/search", "text=nobody@example.invalid")},
 	{"/search: for a word", inTime, post("/search", "text=48213")},
 	{"/pause: a topic", bounded, form("/pause", "topic=email")},
-	{"/resume: a topic", bounded, form("/resume", "topic=email")},
+	{"/resume: a topic", capped(backlog), form("/resume", "topic=email")},
 	{"/pause: a tenant", scans(backlog), form("/pause", "topic=email&tenant=quiet")},
 	{"/resume: a tenant", scans(backlog), form("/resume", "topic=email&tenant=quiet")},
 	{"/rate", scans(backlog), form("/rate", "topic=email&tenant=quiet")},
