@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	cloud.google.com/go/pubsub/v2 v2.8.0
 	github.com/googleapis/gax-go/v2 v2.26.2
-	github.com/gorm-outbox/outbox v0.0.0-20270109231351-509284ca8bfe
-	github.com/gorm-outbox/outbox/transports/cloud v0.0.0-20270109231351-509284ca8bfe
+	github.com/gorm-outbox/outbox v0.0.0-20270110074352-1f671bd3ea0c
+	github.com/gorm-outbox/outbox/transports/cloud v0.0.0-20270110074352-1f671bd3ea0c
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/goleak v1.3.0
 	google.golang.org/api v0.288.0
