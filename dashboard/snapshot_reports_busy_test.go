@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorm-outbox/outbox/internal/faultypool"
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,6 +18,13 @@ func TestReportsGoUnreadWhileAJobKeepsTheOnlyConnectionBusy(t *testing.T) {
 		pool, err := db.DB()
 		require.NoError(t, err)
 		pool.SetMaxOpenConns(1)
+		// The clock moves only once the job has the connection again, however late it is scheduled.
+		afterTheJob := func(_ string, _ []any, run func() error) error {
+			time.Sleep(time.Nanosecond)
+			return run()
+		}
+		h.db = h.db.WithContext(t.Context())
+		h.db.Statement.ConnPool = &faultypool.Pool{DB: pool, Around: afterTheJob}
 		require.NoError(t, db.Exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 15000)
 			INSERT INTO outbox (topic, type, recipient, payload, message_id, status, attempts, max_attempts,
 				due_at, created_at, updated_at, sent_at)
